@@ -108,7 +108,7 @@ const PURE: &[&str] = &[
     "core/replica/src",
     "dfs-client/src/meta/held.rs",
     "dfs-client/src/meta/held",
-    "history/src",
+    "tests/history/src",
 ];
 
 const IMPURE_WORDS: &[&str] = &[

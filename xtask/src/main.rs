@@ -97,7 +97,7 @@ fn verify() -> Result<()> {
     if sim(&["--planted", "known"].map(str::to_owned)).is_ok() {
         return Ok(());
     }
-    eprintln!("some seeds in sim/planted.txt no longer find their bug: searching for others to write there");
+    eprintln!("some seeds in tests/sim/planted.txt no longer find their bug: searching for others to write there");
     sim(&["--planted", "all"].map(str::to_owned))
 }
 

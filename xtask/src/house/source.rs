@@ -24,7 +24,8 @@ impl Source {
             let entries = fs::read_dir(&at).with_context(|| at.display().to_string())?;
             for entry in entries {
                 let path = entry?.path();
-                if path.is_dir() && !path.ends_with("target") {
+                let is_other_crate = path.join("Cargo.toml").exists();
+                if path.is_dir() && !path.ends_with("target") && !is_other_crate {
                     open.push(path);
                 } else if path.extension().is_some_and(|extension| extension == "rs") {
                     found.push(Self::read(&path, directory, root)?);

@@ -22,7 +22,7 @@ const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--from S] [--seed S [--
   --cores N       threads (all cores)
   --resume FILE   notes how far it got after every 1,000 seeds, and goes on from there; prints its table at the end
   --planted ...   plants each known bug, or the one so named, and runs seeds until it is found;
-                  known: only the seeds of sim/planted.txt";
+                  known: only the seeds of tests/sim/planted.txt";
 
 /// Failed seeds (per thread) after which the run stops.
 const FAILURES: usize = 5;

@@ -9,9 +9,9 @@
 extern crate self as parking_lot;
 
 mod condvar;
-#[path = "../../dfs-storage/src/disk/mod.rs"]
+#[path = "../../../dfs-storage/src/disk/mod.rs"]
 pub mod disk;
-#[path = "../../dfs-storage/src/store/mod.rs"]
+#[path = "../../../dfs-storage/src/store/mod.rs"]
 pub mod store;
 
 pub use condvar::Condvar;
