@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
 use dfs_client::admin::ChunkPlace;
+use dfs_common::DataId;
 use dfs_common::wire::namespace::Attributes;
 use dfs_fuse::mounts::{self, FILE_SYSTEM_TYPE, MountEntry};
 use serde::Serialize;
@@ -20,6 +21,7 @@ use crate::status::{ChainView, chain_view};
 struct PlaceView {
     path: String,
     inode: u64,
+    data: Option<DataId>,
     length_bytes: u64,
     chunk_size_bytes: Option<u32>,
     chunks: Vec<ChunkView>,
@@ -39,6 +41,7 @@ pub(crate) fn show(arguments: &WhereArgs) -> Outcome {
     let view = PlaceView {
         path: path.display().to_string(),
         inode: attributes.inode.get(),
+        data: attributes.file.as_ref().map(|file| file.data),
         length_bytes: attributes.length_bytes,
         chunk_size_bytes: attributes.file.as_ref().map(|file| file.layout.chunk_size_bytes),
         chunks: places

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_client::AdminClient;
 use dfs_common::wire::storage::{Damage, DamageOutcome, FoundBy, ScrubReport};
-use dfs_common::{ChainId, NodeName, StorageId};
+use dfs_common::{ChainId, DataId, NodeName, StorageId};
 use serde::Serialize;
 
 use crate::args::{ScrubArgs, ScrubVerb};
@@ -45,6 +45,10 @@ struct ErrorView {
     node: String,
     chain: Option<u32>,
     chunk: Option<String>,
+    #[serde(skip)]
+    data: Option<DataId>,
+    /// The file to which the chunk belongs. Only `errors` looks it up.
+    inode: Option<u64>,
     found_by: &'static str,
     what: String,
     outcome: String,
@@ -90,6 +94,8 @@ fn error_view(node: StorageId, damage: &Damage) -> ErrorView {
         node: storage_name(node),
         chain: damage.chain.map(ChainId::get),
         chunk: damage.chunk.map(|chunk| chunk.to_string()),
+        data: damage.chunk.map(|chunk| chunk.data),
+        inode: None,
         found_by: match damage.found_by {
             FoundBy::Start => "start",
             FoundBy::Read => "read",
@@ -197,6 +203,8 @@ async fn metadata(client: &AdminClient) -> Vec<NodeView> {
             node: node.clone(),
             chain: None,
             chunk: None,
+            data: None,
+            inode: None,
             found_by: "start",
             what: damage.what,
             outcome: "rebuilt".into(),
@@ -215,10 +223,24 @@ async fn metadata(client: &AdminClient) -> Vec<NodeView> {
     views
 }
 
+/// Adds the inodes, which storage nodes do not know.
+async fn find_files(client: &AdminClient, views: &mut [NodeView]) -> Outcome<()> {
+    let errors: Vec<_> = views.iter_mut().flat_map(|view| &mut view.errors).collect();
+    let data: Vec<_> = errors.iter().filter_map(|error| error.data).collect();
+    let owners = client.data_owners(&data).await?;
+    for error in errors {
+        error.inode = error.data.and_then(|data| Some(owners.get(&data)?.get()));
+    }
+    Ok(())
+}
+
 async fn look(of: &ScrubArgs, shown: Shown) -> Outcome {
     let client = status::connect(&of.show.cluster).await?;
     let nodes = nodes(&client, of).await?;
     let mut views = ask(&client, &nodes, Request::Report).await;
+    if shown == Shown::Errors {
+        find_files(&client, &mut views).await?;
+    }
     if shown == Shown::Errors && of.node.is_none() {
         views.extend(metadata(&client).await);
     }
@@ -257,13 +279,16 @@ fn print_status(views: &[NodeView]) {
 }
 
 fn print_errors(views: &[NodeView]) {
-    let mut table = Table::new(&["TIME", "STORAGE", "CHAIN", "CHUNK", "FOUND BY", "OUTCOME", "WHAT"]);
+    let mut table = Table::new(&[
+        "TIME", "STORAGE", "CHAIN", "CHUNK", "INODE", "FOUND BY", "OUTCOME", "WHAT",
+    ]);
     for error in views.iter().flat_map(|view| &view.errors) {
         table.row([
             error.time.clone(),
             error.node.clone(),
             error.chain.map_or_else(|| "-".into(), |chain| chain.to_string()),
             error.chunk.clone().unwrap_or_else(|| "-".into()),
+            error.inode.map_or_else(|| "-".into(), |inode| inode.to_string()),
             error.found_by.to_owned(),
             error.outcome.clone(),
             error.what.clone(),
@@ -272,7 +297,7 @@ fn print_errors(views: &[NodeView]) {
     table.print();
     if views.iter().any(|view| view.lost > 0) {
         output::line(
-            "lost: write those blocks again, or restore or remove the file; 4098:2 is chunk 2 of the file that find -inum 4098 finds. Then: \
+            "lost: write those blocks again, or restore or remove the file, which find -inum INODE finds. Then: \
              dfs scrub start --wait",
         );
     }

@@ -20,12 +20,14 @@ use dfs_common::config::ClusterConfig;
 use dfs_common::conflict::ConflictEntry;
 use dfs_common::wire::Lane;
 use dfs_common::wire::lease::LeaseKind;
-use dfs_common::wire::meta::{ClusterStatus, MetaDamage, MetaRequest, MetaResponse, NodeAction, SessionStatus};
+use dfs_common::wire::meta::{
+    ClusterStatus, DATA_OWNERS_MAX, MetaDamage, MetaRequest, MetaResponse, NodeAction, SessionStatus,
+};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, READS_MAX};
 use dfs_common::wire::storage::{ChunkSummary, NodeStatus, ScrubReport, StorageRequest, StorageResponse};
 use dfs_common::{
-    ChainId, ChunkId, ChunkIndex, ClusterId, Error, ErrorCode, FileLock, InodeId, Level, MetaId, MetaPlace, Result,
-    RoutingTable, RoutingVersion, SessionId, StorageId, ValidName,
+    ChainId, ChunkId, ChunkIndex, ClusterId, DataId, Error, ErrorCode, FileLock, InodeId, Level, MetaId, MetaPlace,
+    Result, RoutingTable, RoutingVersion, SessionId, StorageId, ValidName,
 };
 use dfs_crypto::certificate::Credentials;
 use dfs_net::Endpoint;
@@ -518,6 +520,26 @@ impl AdminClient {
         outcome
     }
 
+    /// The inodes that point to these data ids. Data without a file is left out.
+    pub async fn data_owners(&self, data: &[DataId]) -> Result<BTreeMap<DataId, InodeId>> {
+        let what = || "the files of chunks".to_owned();
+        let mut all = BTreeMap::new();
+        for data in data.chunks(DATA_OWNERS_MAX) {
+            let request = MetaRequest::DataOwners(data.to_vec());
+            let deadline = Instant::now() + self.deadline;
+            let MetaResponse::DataOwners(owners) = self.leader.ask(&request, deadline, Duration::ZERO, &what).await?
+            else {
+                return Err(mismatch("metadata server"));
+            };
+            all.extend(
+                data.iter()
+                    .zip(owners)
+                    .filter_map(|(&data, owner)| Some((data, owner?))),
+            );
+        }
+        Ok(all)
+    }
+
     /// The chunks of a file, and the chains that store them.
     pub async fn locate(&self, attributes: &Attributes) -> Result<Vec<ChunkPlace>> {
         let file = attributes
@@ -584,7 +606,7 @@ mod tests {
     #[test]
     fn missing_different_and_rotten_chunks_are_found() {
         let summary = |index: u32, counter| ChunkSummary {
-            chunk: ChunkId::new(InodeId(1), ChunkIndex(index)),
+            chunk: ChunkId::new(DataId::numbered(1), ChunkIndex(index)),
             version: ChunkVersion {
                 epoch: Epoch(1),
                 counter,

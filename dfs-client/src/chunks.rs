@@ -20,8 +20,8 @@ use dfs_common::wire::storage::{
     BlockRun, FileRuns, MutateRequest, Mutation, RunsWanted, StorageRequest, StorageResponse,
 };
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Epoch, ErrorCode, InodeId, Level, RequestId,
-    Result, SequenceNumber, SessionId, StorageId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Level,
+    RequestId, Result, SequenceNumber, SessionId, StorageId,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -104,7 +104,7 @@ impl Chunks {
     pub(crate) async fn mutate(
         &self,
         chain: ChainId,
-        chunk: ChunkId,
+        (inode, chunk): (InodeId, ChunkId),
         (session, cut): (SessionId, CutEpoch),
         (level, durability): (Level, Durability),
         mutation: &Mutation,
@@ -112,9 +112,9 @@ impl Chunks {
         deadline: Instant,
     ) -> Result<Written> {
         let id = self.request_id(session, chain);
-        let what = || format!("{} inode {} chunk {}", doing(mutation), chunk.inode, chunk.index);
+        let what = || format!("{} inode {inode} chunk {}", doing(mutation), chunk.index);
         let ask = Ask {
-            inode: chunk.inode,
+            inode,
             chain,
             level,
             target: Target::Head,
@@ -152,12 +152,13 @@ impl Chunks {
     pub(crate) async fn read_latest(
         &self,
         chain: ChainId,
-        chunk: ChunkId,
+        (inode, chunk): (InodeId, ChunkId),
         (first, blocks): (BlockIndex, u32),
         (session, write_level): (SessionId, Level),
         deadline: Instant,
     ) -> Result<Found> {
         let request = ReadRequest {
+            inode,
             chain,
             chunk,
             first,
@@ -174,14 +175,15 @@ impl Chunks {
     pub(crate) async fn read(
         &self,
         chain: ChainId,
-        chunk: ChunkId,
+        (inode, chunk): (InodeId, ChunkId),
         (first, blocks): (BlockIndex, u32),
         (session, level): (SessionId, Level),
         avoid: &[StorageId],
         deadline: Instant,
     ) -> Result<Found> {
-        let turn = (chunk.inode.0 as usize).wrapping_add(chunk.index.0 as usize);
+        let turn = (chunk.data.spread() as usize).wrapping_add(chunk.index.0 as usize);
         let mut request = ReadRequest {
+            inode,
             chain,
             chunk,
             first,
@@ -209,7 +211,7 @@ impl Chunks {
                 {
                     self.seen.lock().forget(chunk);
                     tracing::warn!(
-                        inode = chunk.inode.0,
+                        inode = inode.0,
                         chunk = chunk.index.0,
                         "data that was read or written at ONE was lost with the replica that had it: {error}"
                     );
@@ -228,10 +230,10 @@ impl Chunks {
         avoid: &[StorageId],
         deadline: Instant,
     ) -> Result<Found> {
-        let chunk = read.chunk;
-        let what = || format!("read of inode {} chunk {}", chunk.inode, chunk.index);
+        let (inode, chunk) = (read.inode, read.chunk);
+        let what = || format!("read of inode {inode} chunk {}", chunk.index);
         let ask = Ask {
-            inode: chunk.inode,
+            inode,
             chain: read.chain,
             level,
             target,
@@ -297,7 +299,7 @@ impl Chunks {
         &self,
         chain: ChainId,
         level: Level,
-        inode: InodeId,
+        (inode, data): (InodeId, DataId),
         from: ChunkIndex,
         (session, cut): (SessionId, CutEpoch),
         deadline: Instant,
@@ -316,7 +318,7 @@ impl Chunks {
         let build = |epoch| StorageRequest::RemoveRange {
             chain,
             epoch,
-            inodes: vec![inode],
+            data_ids: vec![data],
             from,
             cut,
             session,
@@ -332,7 +334,7 @@ impl Chunks {
     pub(crate) async fn file_end(
         &self,
         chain: ChainId,
-        inode: InodeId,
+        (inode, data): (InodeId, DataId),
         from: ChunkIndex,
         deadline: Instant,
     ) -> Result<Option<(ChunkIndex, u32)>> {
@@ -341,7 +343,7 @@ impl Chunks {
         let build = |epoch| StorageRequest::FileEnd {
             chain,
             epoch,
-            inode,
+            data,
             from,
         };
         match self.drive(&ask, &build, &[]).await?.response {
@@ -354,7 +356,7 @@ impl Chunks {
     pub(crate) async fn file_runs(
         &self,
         chain: ChainId,
-        inode: InodeId,
+        (inode, data): (InodeId, DataId),
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
         deadline: Instant,
@@ -364,7 +366,7 @@ impl Chunks {
         let build = |epoch| StorageRequest::FileRuns {
             chain,
             epoch,
-            inode,
+            data,
             from,
             wanted,
         };
@@ -380,8 +382,8 @@ impl Chunks {
     }
 
     /// The newest versions that this mount has seen of a file's chunks.
-    pub(crate) fn seen_of(&self, inode: InodeId) -> Vec<(ChunkIndex, ChunkVersion)> {
-        self.seen.lock().of_inode(inode)
+    pub(crate) fn seen_of(&self, data: DataId) -> Vec<(ChunkIndex, ChunkVersion)> {
+        self.seen.lock().of_data(data)
     }
 
     /// Whether the head of the chain has an older version of the chunk than this one. If so, the
@@ -389,12 +391,13 @@ impl Chunks {
     pub(crate) async fn lost_since(
         &self,
         chain: ChainId,
-        chunk: ChunkId,
+        (inode, chunk): (InodeId, ChunkId),
         version: ChunkVersion,
         session: SessionId,
         deadline: Instant,
     ) -> Result<bool> {
         let request = ReadRequest {
+            inode,
             chain,
             chunk,
             first: BlockIndex(0),
@@ -416,6 +419,8 @@ impl Chunks {
 
 #[derive(Clone, Copy, Debug)]
 struct ReadRequest {
+    /// For capabilities and messages. Storage nodes do not learn it.
+    inode: InodeId,
     chain: ChainId,
     chunk: ChunkId,
     first: BlockIndex,

@@ -24,7 +24,6 @@ use crate::data::read_ahead::Ahead;
 use crate::data::reason::Reason;
 use crate::data::state::{FileState, Inner};
 use crate::data::unsynced::{Durable, Owing, Unsynced};
-use crate::keys::Keys;
 use crate::locks::known::Locks;
 use crate::locks::lockers::Lockers;
 use crate::meta::Session;
@@ -54,7 +53,6 @@ pub(crate) struct Bounds {
 pub(crate) struct Mount {
     pub(crate) session: Arc<Session>,
     pub(crate) chunks: Chunks,
-    pub(crate) keys: Keys,
     pub(crate) nonces: NonceSource,
     pub(crate) bounds: Bounds,
     pub(crate) in_flight: Semaphore,
@@ -170,7 +168,6 @@ impl Mount {
     pub(crate) fn new(
         session: Arc<Session>,
         chunks: Chunks,
-        keys: Keys,
         nonces: NonceSource,
         bounds: Bounds,
         (in_flight_bytes, ahead_bytes, kept_bytes): (usize, usize, usize),
@@ -178,7 +175,6 @@ impl Mount {
         Self {
             session,
             chunks,
-            keys,
             nonces,
             in_flight: Semaphore::new(in_flight_bytes),
             dirty_room: Semaphore::new(bounds.dirty_bytes),
@@ -230,6 +226,7 @@ impl Mount {
     /// Combines the metadata's attributes with what only this mount knows, and remembers them.
     pub(crate) fn view(&self, attributes: Attributes) -> Attributes {
         if attributes.kind != FileKind::Regular {
+            self.session.keys.note_volume(&attributes);
             return attributes;
         }
         match self.open_file(attributes.inode) {
@@ -255,7 +252,7 @@ impl Mount {
         if attributes.rights.is_some() && data.key.bytes.is_empty() {
             return Err(Reason::NoRights(inode).into());
         }
-        let cipher = self.keys.cipher(inode, &data.key)?;
+        let cipher = self.session.keys.cipher(attributes, data)?;
         let session = self.session.id();
         self.forget_foreseen();
         let mut files = self.files.lock();
@@ -282,6 +279,7 @@ impl Mount {
             let file = Arc::new(FileState {
                 volume: attributes.volume,
                 inode,
+                data: data.data,
                 layout: data.layout,
                 read_level: self.bounds.read_level.unwrap_or(attributes.policy.read),
                 write_level: self.bounds.write_level.unwrap_or(attributes.policy.write),

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use dfs_common::{ChunkId, ChunkIndex, ChunkVersion, InodeId};
+use dfs_common::{ChunkId, ChunkIndex, ChunkVersion, DataId};
 
 /// Chunks in one generation, at some 40 bytes each.
 const GENERATION: usize = 32 << 10;
@@ -35,8 +35,8 @@ impl Seen {
     }
 
     /// All chunks of a file that are known here.
-    pub(crate) fn of_inode(&self, inode: InodeId) -> Vec<(ChunkIndex, ChunkVersion)> {
-        let all = ChunkId::new(inode, ChunkIndex(0))..=ChunkId::new(inode, ChunkIndex(u32::MAX));
+    pub(crate) fn of_data(&self, data: DataId) -> Vec<(ChunkIndex, ChunkVersion)> {
+        let all = ChunkId::new(data, ChunkIndex(0))..=ChunkId::new(data, ChunkIndex(u32::MAX));
         let known = self.old.range(all.clone()).chain(self.young.range(all));
         let newest: BTreeMap<_, _> = known.map(|(chunk, &version)| (chunk.index, version)).collect();
         newest.into_iter().collect()
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn the_newest_counts_and_forgetting_is_known() {
-        let chunk = |n: usize| ChunkId::new(InodeId(n as u64), ChunkIndex(0));
+        let chunk = |n: usize| ChunkId::new(DataId::numbered(n as u64), ChunkIndex(0));
         let version = |counter| ChunkVersion {
             epoch: Epoch(1),
             counter,

@@ -79,7 +79,7 @@ impl AdminClient {
             return Ok(report);
         };
         let keys = Keys::new(self.cluster(), ring.clone());
-        let cipher = keys.cipher(attributes.inode, &file.key)?;
+        let cipher = keys.cipher(attributes, file)?;
         let blocks = file.layout.chunk_size_bytes / BLOCK_SIZE_BYTES as u32;
         for mut place in places {
             let until = Instant::now() + SETTLE;
@@ -88,7 +88,7 @@ impl AdminClient {
                     admin: self,
                     table: &table,
                     chain: &place.chain,
-                    chunk: ChunkId::new(attributes.inode, place.index),
+                    chunk: ChunkId::new(file.data, place.index),
                     blocks,
                     cipher: &cipher,
                 };

@@ -4,7 +4,7 @@
 //! user it acts, or to a *user* of the cluster, who is bound by permission bits and access lists
 //! whatever the machine says. The number in the certificate shows which of the two it is.
 //!
-//! A capability lets a user reach the data of one inode on storage nodes, which know neither names
+//! A capability lets a user reach the data of one file on storage nodes, which know neither names
 //! nor permissions. It is authenticated with a key that only servers have, and counts only for the
 //! certificate and session for which it was made (like the block tokens of HDFS).
 
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cut::CutEpoch;
 use crate::error::{Error, ErrorCode};
-use crate::id::{InodeId, NodeName, Role, SessionId};
+use crate::id::{DataId, NodeName, Role, SessionId};
 
 /// Certificates of clients from this number on belong to users. Lower ones belong to hosts.
 pub const FIRST_USER: u64 = 1_000;
@@ -379,11 +379,11 @@ impl fmt::Debug for AccessKey {
     }
 }
 
-/// Lets a user reach the data of one inode in one session.
+/// Lets a user reach the data of one file in one session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capability {
     pub session: SessionId,
-    pub inode: InodeId,
+    pub data: DataId,
     pub read: bool,
     pub write: bool,
     /// The file's truncation epoch. Chunks remember the highest that they are told, so a user
@@ -400,7 +400,8 @@ impl AccessKey {
         for number in [
             user.0,
             capability.session.0,
-            capability.inode.0,
+            capability.data.origin.0,
+            capability.data.number,
             capability.cut.0,
             capability.epoch.0,
             u64::from(capability.read) | u64::from(capability.write) << 1,
@@ -418,12 +419,12 @@ impl AccessKey {
         &self,
         user: UserId,
         session: SessionId,
-        (inode, cut): (InodeId, CutEpoch),
+        (data, cut): (DataId, CutEpoch),
         (read, write): (bool, bool),
     ) -> Capability {
         let mut capability = Capability {
             session,
-            inode,
+            data,
             read,
             write,
             cut,
@@ -551,13 +552,19 @@ mod tests {
             epoch: AccessEpoch(3),
             secret: [8; 32],
         };
-        let made = key.grant(UserId(1_001), SessionId(5), (InodeId(9), CutEpoch(2)), (true, false));
+        let made = key.grant(
+            UserId(1_001),
+            SessionId(5),
+            (DataId::numbered(9), CutEpoch(2)),
+            (true, false),
+        );
         assert!(key.made(UserId(1_001), &made));
         assert!(!key.made(UserId(1_002), &made), "another user's");
-        let changes: [fn(&mut Capability); 7] = [
+        let changes: [fn(&mut Capability); 8] = [
             |it| it.cut = CutEpoch(4),
             |it| it.session = SessionId(6),
-            |it| it.inode = InodeId(10),
+            |it| it.data.number = 10,
+            |it| it.data.origin = SessionId(5),
             |it| it.write = true,
             |it| it.read = false,
             |it| it.epoch = AccessEpoch(4),

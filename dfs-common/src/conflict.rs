@@ -11,23 +11,22 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorCode};
-use crate::id::{BlockIndex, ChainId, ChunkId, InodeId, StorageId};
+use crate::id::{BlockIndex, ChainId, ChunkId, DataId, InodeId, StorageId};
 use crate::policy::ConflictPolicy;
 use crate::time::Timestamp;
 use crate::version::{ChunkVector, HybridClock};
 
-/// A conflict. The number is also an inode number: the other version's blocks are stored under that
-/// inode.
+/// A conflict. Its number comes from the counter of inodes, so no file has the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ConflictId(pub u64);
 
 impl ConflictId {
-    /// The inode that stores the other version's blocks. They have the same chunk index as in the
+    /// The data id of the other version's blocks. They have the same chunk index as in the
     /// file, are on the same chain, and are sealed with the file's key.
     #[must_use]
-    pub const fn keeper(self) -> InodeId {
-        InodeId(self.0)
+    pub const fn keeper(self) -> DataId {
+        DataId::numbered(self.0)
     }
 }
 
@@ -70,6 +69,8 @@ pub struct Divergence {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {
     pub id: ConflictId,
+    /// The file to which the chunk belongs.
+    pub inode: InodeId,
     pub found_at: Timestamp,
     pub policy: ConflictPolicy,
     pub divergence: Divergence,

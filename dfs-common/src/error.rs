@@ -157,6 +157,9 @@ codes! {
     QuotaExceeded = 91, 122, Fatal;
     /// Inodes are not renamed or linked from one volume to another.
     OtherVolume = 92, 18, Fatal;
+    /// A key was wrapped for another volume than the file's, or for a data id that is not free:
+    /// wrap it again.
+    KeyMisbound = 93, 5, Fatal;
     Internal = 99, 5, Fatal;
 }
 

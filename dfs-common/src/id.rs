@@ -127,23 +127,70 @@ impl SessionId {
     pub const SYSTEM: Self = Self(0);
 }
 
-/// One chunk of one file.
+/// The content of a regular file: chunks belong to it, and an inode points to it. Never reused.
+///
+/// A file's key is bound to it, so whoever creates a file must know the id beforehand. Each session
+/// therefore has numbers of its own (decision 42).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+pub struct DataId {
+    /// The session that chose the number. [`SessionId::SYSTEM`]: the metadata group did.
+    pub origin: SessionId,
+    pub number: u64,
+}
+
+impl DataId {
+    /// An id whose number comes from the group's counter, which also numbers inodes and conflicts.
+    #[must_use]
+    pub const fn numbered(number: u64) -> Self {
+        Self {
+            origin: SessionId::SYSTEM,
+            number,
+        }
+    }
+
+    /// Spreads files over chains and replicas: files that are created in a row get consecutive
+    /// values.
+    #[must_use]
+    pub const fn spread(self) -> u32 {
+        self.origin.0.wrapping_add(self.number) as u32
+    }
+
+    /// Origin and number, little-endian, as checksums and associated data contain them.
+    #[must_use]
+    pub const fn to_bytes(self) -> [u8; 16] {
+        ((self.number as u128) << 64 | self.origin.0 as u128).to_le_bytes()
+    }
+}
+
+impl fmt::Display for DataId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.origin, self.number)
+    }
+}
+
+impl fmt::Debug for DataId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "DataId({self})")
+    }
+}
+
+/// One chunk of a file's data.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct ChunkId {
-    pub inode: InodeId,
+    pub data: DataId,
     pub index: ChunkIndex,
 }
 
 impl ChunkId {
     #[must_use]
-    pub const fn new(inode: InodeId, index: ChunkIndex) -> Self {
-        Self { inode, index }
+    pub const fn new(data: DataId, index: ChunkIndex) -> Self {
+        Self { data, index }
     }
 }
 
 impl fmt::Display for ChunkId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.inode, self.index)
+        write!(f, "{}:{}", self.data, self.index)
     }
 }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::chain::{ChainTable, RoutingTable};
 use crate::error::{Error, ErrorCode};
-use crate::id::{BlockIndex, ChainId, ChainTableId, ChunkId, ChunkIndex, InodeId};
+use crate::id::{BlockIndex, ChainId, ChainTableId, ChunkId, ChunkIndex, DataId};
 use crate::units::{BLOCK_SIZE_BYTES, DEFAULT_CHUNK_SIZE_BYTES, MAX_CHUNK_SIZE_BYTES};
 
 /// Layout of one file. It is stored in the inode and never changes.
@@ -30,8 +30,8 @@ pub struct ChunkSpan {
 impl Layout {
     /// The layout of every new file.
     #[must_use]
-    pub const fn of(table: ChainTableId, inode: InodeId) -> Self {
-        Self::new(table, inode.0 as u32)
+    pub const fn of(table: ChainTableId, data: DataId) -> Self {
+        Self::new(table, data.spread())
     }
 
     #[must_use]
@@ -122,12 +122,12 @@ impl Layout {
 }
 
 /// The chain of a file's chunk. All files are laid out alike: over the cluster's only table,
-/// beginning at the inode's number. Chunks that keep the other version of a conflict are an
+/// beginning where the data id says. Chunks that keep the other version of a conflict are an
 /// exception: they are in the chain where the conflict arose. `None` before there is a table.
 #[must_use]
 pub fn chain_of(routing: &RoutingTable, chunk: ChunkId) -> Option<ChainId> {
     let table = routing.tables.get(&routing.default_table?)?;
-    Layout::of(table.id, chunk.inode).chain_of(table, chunk.index)
+    Layout::of(table.id, chunk.data).chain_of(table, chunk.index)
 }
 
 #[cfg(test)]

@@ -20,7 +20,9 @@ use dfs_common::wire::meta::{
     ChangeRequest, DamageCount, Heartbeat, KeepAlive, MetaRequest, MetaResponse, NodeAction, Pace, Panics, Signs,
     Unheard,
 };
-use dfs_common::wire::namespace::{Caller, NamespaceOp, NamespaceRead, NewMode, WrappedKey, WriteCommit};
+use dfs_common::wire::namespace::{
+    Caller, NamespaceOp, NamespaceRead, NewData, NewKey, NewMode, WrappedKey, WriteCommit,
+};
 use dfs_common::wire::storage::{
     BlockCondition, BlockRun, FileRun, FileRuns, ForwardRequest, MutateRequest, Mutation, RunsWanted, StorageRequest,
     StorageResponse,
@@ -28,9 +30,9 @@ use dfs_common::wire::storage::{
 use dfs_common::wire::{Hello, Protocols};
 use dfs_common::{
     BlockIndex, CertificateIssue, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, ClusterId,
-    CutEpoch, CutKind, Epoch, Error, ErrorCode, FileLock, HealthCode, HybridClock, Incarnation, InodeId, LastCuts,
-    Level, LockFamily, LockKind, LockOwner, LockRange, LockTable, MemberState, MetaId, MetaPlace, RequestId, Rest,
-    RoutingVersion, Scarce, SequenceNumber, SessionId, StorageId, StoreId, Timestamp, ValidName,
+    CutEpoch, CutKind, DataId, Epoch, Error, ErrorCode, FileLock, HealthCode, HybridClock, Incarnation, InodeId,
+    LastCuts, Level, LockFamily, LockKind, LockOwner, LockRange, LockTable, MemberState, MetaId, MetaPlace, RequestId,
+    Rest, RoutingVersion, Scarce, SequenceNumber, SessionId, StorageId, StoreId, Timestamp, ValidName, VolumeId,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -72,7 +74,13 @@ impl Golden {
 fn messages_encode_to_their_golden_bytes() {
     let mut golden = Golden::default();
     let (chain, epoch) = (ChainId(3), Epoch(9));
-    let chunk = ChunkId::new(InodeId(0x1122), ChunkIndex(5));
+    let chunk = ChunkId::new(
+        DataId {
+            origin: SessionId(3),
+            number: 0x1122,
+        },
+        ChunkIndex(5),
+    );
     let id = RequestId {
         session: SessionId(7),
         channel: 2,
@@ -149,7 +157,7 @@ fn messages_encode_to_their_golden_bytes() {
         &StorageRequest::RemoveRange {
             chain,
             epoch,
-            inodes: vec![InodeId(9)],
+            data_ids: vec![DataId::numbered(9)],
             from: ChunkIndex(1),
             cut: dfs_common::CutEpoch(3),
             session: SessionId(7),
@@ -160,7 +168,7 @@ fn messages_encode_to_their_golden_bytes() {
         &StorageRequest::FileRuns {
             chain,
             epoch,
-            inode: InodeId(7),
+            data: DataId::numbered(7),
             from: (ChunkIndex(2), BlockIndex(5)),
             wanted: RunsWanted::Count,
         },
@@ -216,9 +224,13 @@ fn messages_encode_to_their_golden_bytes() {
                     umask: 0o022,
                 },
                 exclusive: true,
-                key: WrappedKey {
-                    kek_version: 1,
-                    bytes: vec![0xaa; 60],
+                key: NewKey {
+                    wrapped: WrappedKey {
+                        kek_version: 1,
+                        bytes: vec![0xaa; 60],
+                    },
+                    volume: VolumeId(2),
+                    data: NewData::OfSession(6),
                 },
             },
             hold: None,

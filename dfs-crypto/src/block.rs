@@ -1,21 +1,21 @@
 //! Seals file data. Only clients do this.
 //!
 //! A block has up to 4096 bytes. Its ciphertext is as long as its plaintext; nonce and tag (28 B)
-//! are stored separately. The associated data binds the block to its cluster, inode, chunk, block
+//! are stored separately. The associated data binds the block to its cluster, data id, chunk, block
 //! index and key epoch, so a block that was moved, or taken from another file or cluster, does not
 //! open.
 
 use dfs_common::config::CipherLibrary;
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
-use dfs_common::{BlockIndex, ChunkIndex, ClusterId, InodeId};
+use dfs_common::{BlockIndex, ChunkIndex, ClusterId, DataId};
 
 use crate::aead::{Aead, NONCE_SIZE_BYTES};
 use crate::error::{CryptoError, Result};
 use crate::key::FileKey;
 use crate::nonce::{NonceRange, NonceSource};
 
-/// Cluster 16, inode 8, chunk 4, block 4, key epoch 4; little-endian.
-const AAD_SIZE_BYTES: usize = 36;
+/// Cluster 16, data id 16, chunk 4, block 4, key epoch 4; little-endian.
+const AAD_SIZE_BYTES: usize = 44;
 
 /// Seals and opens the blocks of one file.
 pub struct BlockCipher {
@@ -33,16 +33,15 @@ impl BlockCipher {
     pub fn new(
         library: CipherLibrary,
         cluster: ClusterId,
-        inode: InodeId,
+        data: DataId,
         key: &FileKey,
         key_epoch: u32,
     ) -> Result<Self> {
         let mut aad = [0; AAD_SIZE_BYTES];
         aad[..16].copy_from_slice(&cluster.0);
-        aad[16..24].copy_from_slice(&inode.0.to_le_bytes());
-        aad[32..].copy_from_slice(&key_epoch.to_le_bytes());
-        // The order is cluster, inode, chunk, block, epoch. `aad` fills in chunk and block for each
-        // block.
+        aad[16..32].copy_from_slice(&data.to_bytes());
+        aad[40..].copy_from_slice(&key_epoch.to_le_bytes());
+        // The order is cluster, data id, chunk, block, epoch. `aad` fills in chunk and block.
         Ok(Self {
             aead: Aead::new(library, key.bytes())?,
             aad,
@@ -134,8 +133,8 @@ impl BlockCipher {
 
     fn aad(&self, chunk: ChunkIndex, block: BlockIndex) -> [u8; AAD_SIZE_BYTES] {
         let mut aad = self.aad;
-        aad[24..28].copy_from_slice(&chunk.0.to_le_bytes());
-        aad[28..32].copy_from_slice(&block.0.to_le_bytes());
+        aad[32..36].copy_from_slice(&chunk.0.to_le_bytes());
+        aad[36..40].copy_from_slice(&block.0.to_le_bytes());
         aad
     }
 }
@@ -150,7 +149,7 @@ mod tests {
         BlockCipher::new(
             library,
             ClusterId([1; 16]),
-            InodeId(7),
+            DataId::numbered(7),
             &FileKey::from_bytes([9; 32]),
             1,
         )

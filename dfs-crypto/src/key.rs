@@ -7,9 +7,9 @@
 
 use std::path::Path;
 
-use dfs_common::ClusterId;
 use dfs_common::config::CipherLibrary;
 use dfs_common::wire::namespace::WrappedKey;
+use dfs_common::{ClusterId, DataId, VolumeId};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use crate::aead::{Aead, KEY_SIZE_BYTES, NONCE_SIZE_BYTES, TAG_SIZE_BYTES};
@@ -105,6 +105,14 @@ impl FileKey {
     }
 }
 
+/// What a wrapped key is bound to: it opens with nothing else.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyBinding {
+    pub cluster: ClusterId,
+    pub volume: VolumeId,
+    pub data: DataId,
+}
+
 impl Kek {
     pub(crate) const fn bytes(&self) -> &[u8; KEY_SIZE_BYTES] {
         &self.0
@@ -113,7 +121,7 @@ impl Kek {
     pub(crate) fn wrap(
         &self,
         library: CipherLibrary,
-        cluster: ClusterId,
+        binding: KeyBinding,
         kek_version: u32,
         key: &FileKey,
     ) -> Result<WrappedKey> {
@@ -122,16 +130,16 @@ impl Kek {
         let mut bytes = Vec::with_capacity(WRAPPED_SIZE_BYTES);
         bytes.extend_from_slice(&nonce);
         bytes.extend_from_slice(&key.0);
-        let aad = wrap_aad(cluster, kek_version);
+        let aad = wrap_aad(binding, kek_version);
         let tag = Aead::new(library, &self.0)?.seal(nonce, &aad, &mut bytes[NONCE_SIZE_BYTES..])?;
         bytes.extend_from_slice(&tag);
         Ok(WrappedKey { kek_version, bytes })
     }
 
     /// # Errors
-    /// `KeyDoesNotOpen` when the key was wrapped with another root key, key version or cluster, or
+    /// `KeyDoesNotOpen` when the key was wrapped with another root key, key version or binding, or
     /// was changed.
-    pub(crate) fn unwrap(&self, library: CipherLibrary, cluster: ClusterId, wrapped: &WrappedKey) -> Result<FileKey> {
+    pub(crate) fn unwrap(&self, library: CipherLibrary, binding: KeyBinding, wrapped: &WrappedKey) -> Result<FileKey> {
         let broken = CryptoError::KeyDoesNotOpen {
             kek_version: wrapped.kek_version,
         };
@@ -141,16 +149,18 @@ impl Kek {
         let (nonce, rest) = wrapped.bytes.split_at(NONCE_SIZE_BYTES);
         let (sealed, tag) = rest.split_at(KEY_SIZE_BYTES);
         let mut key = FileKey([0; KEY_SIZE_BYTES]);
-        let aad = wrap_aad(cluster, wrapped.kek_version);
+        let aad = wrap_aad(binding, wrapped.kek_version);
         let opened = Aead::new(library, &self.0)?.open(nonce, &aad, sealed, tag, &mut key.0);
         opened.map(|()| key).map_err(|_| broken)
     }
 }
 
-fn wrap_aad(cluster: ClusterId, kek_version: u32) -> [u8; 20] {
-    let mut aad = [0; 20];
-    aad[..16].copy_from_slice(&cluster.0);
-    aad[16..].copy_from_slice(&kek_version.to_le_bytes());
+fn wrap_aad(binding: KeyBinding, kek_version: u32) -> [u8; 40] {
+    let mut aad = [0; 40];
+    aad[..16].copy_from_slice(&binding.cluster.0);
+    aad[16..20].copy_from_slice(&kek_version.to_le_bytes());
+    aad[20..24].copy_from_slice(&binding.volume.0.to_le_bytes());
+    aad[24..].copy_from_slice(&binding.data.to_bytes());
     aad
 }
 
@@ -197,23 +207,41 @@ mod tests {
 
     #[test]
     fn a_wrapped_key_opens_only_where_it_was_wrapped() {
-        let cluster = ClusterId([3; 16]);
+        let binding = KeyBinding {
+            cluster: ClusterId([3; 16]),
+            volume: VolumeId(2),
+            data: DataId::numbered(7),
+        };
+        assert_eq!(
+            hex::encode(&wrap_aad(binding, 1)[15..]),
+            "03010000000200000000000000000000000700000000000000"
+        );
+        let changes: [fn(&mut KeyBinding); 4] = [
+            |it| it.cluster.0[0] += 1,
+            |it| it.volume.0 += 1,
+            |it| it.data.origin.0 += 1,
+            |it| it.data.number += 1,
+        ];
         let root = RootKey::from_bytes([1; 32]);
         let key = FileKey::from_bytes([2; 32]);
         for (library, other) in [
             (CipherLibrary::AwsLc, CipherLibrary::AesGcm),
             (CipherLibrary::AesGcm, CipherLibrary::AwsLc),
         ] {
-            let wrapped = root.kek(1).wrap(library, cluster, 1, &key).unwrap();
+            let wrapped = root.kek(1).wrap(library, binding, 1, &key).unwrap();
             let opens =
-                |root: &RootKey, version, cluster, wrapped| root.kek(version).unwrap(other, cluster, wrapped).ok();
-            assert_eq!(opens(&root, 1, cluster, &wrapped).unwrap().0, key.0);
-            assert!(opens(&root, 2, cluster, &wrapped).is_none());
-            assert!(opens(&root, 1, ClusterId([4; 16]), &wrapped).is_none());
-            assert!(opens(&RootKey::from_bytes([9; 32]), 1, cluster, &wrapped).is_none());
+                |root: &RootKey, version, binding, wrapped| root.kek(version).unwrap(other, binding, wrapped).ok();
+            assert_eq!(opens(&root, 1, binding, &wrapped).unwrap().0, key.0);
+            assert!(opens(&root, 2, binding, &wrapped).is_none());
+            for change in changes {
+                let mut changed = binding;
+                change(&mut changed);
+                assert!(opens(&root, 1, changed, &wrapped).is_none(), "{changed:?}");
+            }
+            assert!(opens(&RootKey::from_bytes([9; 32]), 1, binding, &wrapped).is_none());
             let mut short = wrapped.clone();
             short.bytes.pop();
-            assert!(opens(&root, 1, cluster, &short).is_none());
+            assert!(opens(&root, 1, binding, &short).is_none());
         }
     }
 

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use dfs_common::VolumeId;
 use dfs_common::config::CipherLibrary;
 use dfs_common::wire::namespace::WrappedKey;
-use dfs_common::{ClusterId, InodeId};
 
 use crate::block::BlockCipher;
 use crate::error::{CryptoError, Result};
-use crate::key::{FileKey, Kek, RootKey, load_hex, save_hex};
+use crate::key::{FileKey, Kek, KeyBinding, RootKey, load_hex, save_hex};
 
 /// The only version of the key-encryption key so far.
 const KEK_VERSION: u32 = 1;
@@ -50,28 +50,44 @@ impl Keyring {
     }
 
     /// Makes the key of a new file.
-    pub fn new_file_key(&self, cluster: ClusterId) -> Result<WrappedKey> {
-        self.kek.wrap(self.library, cluster, KEK_VERSION, &FileKey::generate()?)
+    pub fn new_file_key(&self, binding: KeyBinding) -> Result<WrappedKey> {
+        self.kek.wrap(self.library, binding, KEK_VERSION, &FileKey::generate()?)
     }
 
     /// What seals and opens the blocks of the file with this key.
     ///
     /// # Errors
     /// `KeyDoesNotOpen` when this client does not have that version of the key-encryption key, or
-    /// when the file's key is not one of this cluster.
-    pub fn file_cipher(&self, cluster: ClusterId, inode: InodeId, wrapped: &WrappedKey) -> Result<BlockCipher> {
+    /// when the file's key is bound to something else.
+    pub fn file_cipher(&self, binding: KeyBinding, wrapped: &WrappedKey) -> Result<BlockCipher> {
+        let key = self.open(binding, wrapped)?;
+        BlockCipher::new(self.library, binding.cluster, binding.data, &key, KEY_EPOCH)
+    }
+
+    /// The same key, for a file that moves to another volume.
+    ///
+    /// # Errors
+    /// As for [`Self::file_cipher`].
+    pub fn rewrap(&self, binding: KeyBinding, wrapped: &WrappedKey, volume: VolumeId) -> Result<WrappedKey> {
+        let key = self.open(binding, wrapped)?;
+        self.kek
+            .wrap(self.library, KeyBinding { volume, ..binding }, KEK_VERSION, &key)
+    }
+
+    fn open(&self, binding: KeyBinding, wrapped: &WrappedKey) -> Result<FileKey> {
         if wrapped.kek_version != KEK_VERSION {
             return Err(CryptoError::KeyDoesNotOpen {
                 kek_version: wrapped.kek_version,
             });
         }
-        let key = self.kek.unwrap(self.library, cluster, wrapped)?;
-        BlockCipher::new(self.library, cluster, inode, &key, KEY_EPOCH)
+        self.kek.unwrap(self.library, binding, wrapped)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::{ClusterId, DataId};
+
     use super::*;
 
     #[test]
@@ -91,12 +107,26 @@ mod tests {
 
     #[test]
     fn a_file_opens_with_its_own_key() {
-        let cluster = ClusterId([3; 16]);
+        let binding = KeyBinding {
+            cluster: ClusterId([3; 16]),
+            volume: VolumeId(2),
+            data: DataId::numbered(7),
+        };
         let ring = Keyring::from(&RootKey::from_bytes([1; 32]));
-        let key = ring.new_file_key(cluster).unwrap();
-        assert!(ring.file_cipher(cluster, InodeId(7), &key).is_ok());
-        assert!(ring.file_cipher(ClusterId([4; 16]), InodeId(7), &key).is_err());
+        let key = ring.new_file_key(binding).unwrap();
+        assert!(ring.file_cipher(binding, &key).is_ok());
+        let moved = KeyBinding {
+            volume: VolumeId(3),
+            ..binding
+        };
+        assert!(ring.file_cipher(moved, &key).is_err());
+        let again = ring.rewrap(binding, &key, moved.volume).unwrap();
+        assert_eq!(
+            ring.open(moved, &again).unwrap().bytes(),
+            ring.open(binding, &key).unwrap().bytes()
+        );
+        assert!(ring.file_cipher(binding, &again).is_err());
         let newer = WrappedKey { kek_version: 2, ..key };
-        assert!(ring.file_cipher(cluster, InodeId(7), &newer).is_err());
+        assert!(ring.file_cipher(binding, &newer).is_err());
     }
 }

@@ -21,7 +21,7 @@ pub mod token;
 pub use block::BlockCipher;
 pub use certificate::{CertificateAuthority, Credentials, PeerIdentity, identity_of};
 pub use error::{CryptoError, Result};
-pub use key::{FileKey, Kek, MetaKey, RootKey};
+pub use key::{FileKey, Kek, KeyBinding, MetaKey, RootKey};
 pub use keyring::Keyring;
 pub use nonce::NonceSource;
 pub use record::{NameHasher, RecordSealer};

@@ -22,7 +22,9 @@ use dfs_common::wire::meta::{
     ChangeAnswer, ChangeRequest, ClusterStatus, HEARTBEAT_MS, Heartbeat, KeepAlive, MetaRequest, MetaResponse,
     NODE_LEASE_MS, Signs,
 };
-use dfs_common::wire::namespace::{Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, WrappedKey};
+use dfs_common::wire::namespace::{
+    Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, NewKey, WrappedKey,
+};
 use dfs_common::{
     ClusterId, ErrorCode, Incarnation, InodeId, MetaId, NodeName, Role, RoutingTable, RoutingVersion, SequenceNumber,
     SessionId, StorageId, StoreId, ValidName,
@@ -176,9 +178,12 @@ impl User {
                 name: ValidName::new(file).unwrap(),
                 mode: 0o644.into(),
                 exclusive: true,
-                key: WrappedKey {
-                    kek_version: 1,
-                    bytes: vec![1; 60],
+                key: NewKey {
+                    wrapped: WrappedKey {
+                        kek_version: 1,
+                        bytes: vec![1; 60],
+                    },
+                    ..NewKey::default()
                 },
             },
             hold: None,

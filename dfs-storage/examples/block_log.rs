@@ -9,14 +9,14 @@ use std::time::Instant;
 use bytes::Bytes;
 use dfs_common::wire::storage::{Mutation, Origin};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, Epoch, HybridClock, InodeId, Level, RequestId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, DataId, Epoch, HybridClock, Level, RequestId,
     StorageId,
 };
 use dfs_storage::disk::RealDisk;
 use dfs_storage::store::{ChunkStore, StoreError, StoreOptions};
 
 fn write(store: &ChunkStore, n: u64, blocks: u32, payload: &Bytes) -> Result<(), StoreError> {
-    let chunk = ChunkId::new(InodeId(1 + n % 512), ChunkIndex(0));
+    let chunk = ChunkId::new(DataId::numbered(1 + n % 512), ChunkIndex(0));
     let version = ChunkVersion {
         epoch: Epoch(1),
         counter: n + 1,
@@ -101,7 +101,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let start = Instant::now();
     for n in 0..50_000_u64 {
         store.read(
-            ChunkId::new(InodeId(1 + n % 512), ChunkIndex(0)),
+            ChunkId::new(DataId::numbered(1 + n % 512), ChunkIndex(0)),
             BlockIndex((n % 256) as u32),
             1,
         )?;
@@ -112,7 +112,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     );
     let start = Instant::now();
     for n in 0..512 {
-        store.read(ChunkId::new(InodeId(1 + n), ChunkIndex(0)), BlockIndex(256), 256)?;
+        store.read(
+            ChunkId::new(DataId::numbered(1 + n), ChunkIndex(0)),
+            BlockIndex(256),
+            256,
+        )?;
     }
     println!(
         "1 MiB read          {:6.0} MiB/s",

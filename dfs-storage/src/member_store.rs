@@ -5,8 +5,8 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::units::reserve_bytes;
 use dfs_common::wire::storage::{FileRuns, RunsWanted, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Error, HybridClock, InodeId, RequestId,
-    SessionId, StorageId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Error, HybridClock, RequestId, SessionId,
+    StorageId,
 };
 use dfs_replica::{Input, StoreView, StoreWork};
 
@@ -58,22 +58,16 @@ impl StoreView for View<'_> {
         self.store.remembered(chunk, id)
     }
 
-    fn file_end(&self, chain: ChainId, inode: InodeId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
-        self.store.file_end(chain, inode, from)
+    fn file_end(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
+        self.store.file_end(chain, data, from)
     }
 
-    fn file_runs(
-        &self,
-        chain: ChainId,
-        inode: InodeId,
-        from: (ChunkIndex, BlockIndex),
-        wanted: RunsWanted,
-    ) -> FileRuns {
-        self.store.file_runs(chain, inode, from, wanted)
+    fn file_runs(&self, chain: ChainId, data: DataId, from: (ChunkIndex, BlockIndex), wanted: RunsWanted) -> FileRuns {
+        self.store.file_runs(chain, data, from, wanted)
     }
 
-    fn chunks_of(&self, chain: ChainId, inode: InodeId, from: ChunkIndex) -> Vec<ChunkId> {
-        self.store.chunks_of(chain, inode, from)
+    fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId> {
+        self.store.chunks_of(chain, data, from)
     }
 
     fn list(&self, chain: ChainId) -> Vec<(ChunkId, ChunkVersion)> {

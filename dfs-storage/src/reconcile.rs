@@ -127,7 +127,7 @@ impl Pass<'_> {
         }
         if let Some(conflict) = keeper {
             let kept = ChunkId {
-                inode: conflict.keeper(),
+                data: conflict.keeper(),
                 ..chunk
             };
             for run in conflicting {

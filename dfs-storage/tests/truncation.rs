@@ -13,8 +13,8 @@ use bytes::Bytes;
 use dfs_common::units::SEAL_SIZE_BYTES;
 use dfs_common::wire::storage::{BlockCondition, MutateRequest, Mutation, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, Epoch, Error,
-    ErrorCode, InodeId, Level, MemberState, RequestId, Rest, SequenceNumber, SessionId, StorageId, Timestamp,
+    BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch,
+    Error, ErrorCode, Level, MemberState, RequestId, Rest, SequenceNumber, SessionId, StorageId, Timestamp,
 };
 
 use dfs_replica::{Answer, Effect, Input, Member, Now, ReadAsk, StoreWork, WaiterId};
@@ -23,7 +23,7 @@ use dfs_storage::member_store::{Surroundings, View, carry_out};
 use dfs_storage::store::{ChunkStore, StoreOptions};
 
 const CHAIN: ChainId = ChainId(1);
-const INODE: InodeId = InodeId(7);
+const DATA: DataId = DataId::numbered(7);
 
 #[derive(Default)]
 struct Evicted(BTreeSet<SessionId>);
@@ -55,7 +55,7 @@ struct Head {
 type Told = Result<StorageResponse, ErrorCode>;
 
 fn chunk(index: u32) -> ChunkId {
-    ChunkId::new(INODE, ChunkIndex(index))
+    ChunkId::new(DATA, ChunkIndex(index))
 }
 
 fn id(number: u64) -> RequestId {
@@ -198,7 +198,7 @@ impl Head {
         self.step(Input::RemoveRange {
             epoch: Epoch(1),
             waiter,
-            inodes: vec![INODE],
+            data_ids: vec![DATA],
             from: ChunkIndex(from),
             cut: CutEpoch(cut),
             session: SessionId(3),

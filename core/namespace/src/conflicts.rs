@@ -10,6 +10,7 @@ use dfs_common::{ActorId, ChunkId, ErrorCode, InodeId, Reason, SessionId, Storag
 
 use super::rows::{Body, Counters, InodeRow, OrphanRow};
 use super::transaction::get_listed;
+use crate::data_ids;
 use crate::obstacle::OpResult;
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 
@@ -57,9 +58,10 @@ pub(crate) fn diverged<S: Rows + ?Sized>(
     divergence: &Divergence,
     now: Timestamp,
 ) -> Result<Verdict, StoreError> {
-    let inode = divergence.chunk.inode;
-    let row = store::get::<InodeRow, _>(rows, &keys::inode(inode))?;
-    let Some(row) = row.filter(|row| matches!(row.body, Body::Regular { .. })) else {
+    let Some(inode) = data_ids::owner(rows, divergence.chunk.data)? else {
+        return Ok(Verdict::Gone);
+    };
+    let Some(row) = store::get::<InodeRow, _>(rows, &keys::inode(inode))? else {
         return Ok(Verdict::Gone);
     };
     let same = |known: &Divergence| {
@@ -71,7 +73,7 @@ pub(crate) fn diverged<S: Rows + ?Sized>(
     if known.is_none() && (divergence.blocks.is_empty() || is_unlinked) {
         return Ok(Verdict::Adopt);
     }
-    let mut conflict = known.unwrap_or_else(|| begin(counters, row.policy.conflict, divergence, now));
+    let mut conflict = known.unwrap_or_else(|| begin(counters, inode, row.policy.conflict, divergence, now));
     let verdict = if conflict.state.is_settled() {
         Verdict::Adopt
     } else {
@@ -87,7 +89,13 @@ pub(crate) fn diverged<S: Rows + ?Sized>(
 }
 
 /// Creates a conflict that was not known yet.
-fn begin(counters: &mut Counters, policy: ConflictPolicy, divergence: &Divergence, now: Timestamp) -> Conflict {
+fn begin(
+    counters: &mut Counters,
+    inode: InodeId,
+    policy: ConflictPolicy,
+    divergence: &Divergence,
+    now: Timestamp,
+) -> Conflict {
     let id = counters.next_inode;
     counters.next_inode = id.next();
     let state = match policy {
@@ -102,6 +110,7 @@ fn begin(counters: &mut Counters, policy: ConflictPolicy, divergence: &Divergenc
     };
     Conflict {
         id: ConflictId(id.0),
+        inode,
         found_at: now,
         policy,
         divergence: divergence.clone(),
@@ -119,7 +128,9 @@ pub(crate) fn reconciled<S: Rows + ?Sized>(
     node: StorageId,
     now: Timestamp,
 ) -> OpResult<()> {
-    let inode = chunk.inode;
+    let Some(inode) = data_ids::owner(rows, chunk.data)? else {
+        return Ok(());
+    };
     // If the file was left growing, its length need not be found for this: other chains may be
     // unavailable now.
     let Some((mut row, _)) = get_listed(rows, SessionId::SYSTEM, inode)? else {
@@ -216,8 +227,8 @@ pub(crate) fn forget<S: Rows + ?Sized>(
     Ok(())
 }
 
-/// The blocks of the other version have an inode number of their own. It becomes an unlinked file,
-/// so that they are purged.
+/// The blocks of the other version have a data id of their own. An unlinked file with the
+/// conflict's number points to it, so that they are purged.
 fn orphan_keeper<S: Rows + ?Sized>(
     rows: &mut Overlay<'_, S>,
     counters: &mut Counters,
@@ -225,7 +236,7 @@ fn orphan_keeper<S: Rows + ?Sized>(
     id: ConflictId,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    let keeper = InodeRow {
+    let mut keeper = InodeRow {
         nlink: 0,
         xattr_bytes: 0,
         hold: None,
@@ -234,12 +245,16 @@ fn orphan_keeper<S: Rows + ?Sized>(
         volume: VolumeId::DEFAULT,
         ..file.clone()
     };
-    rows.put(keys::inode(id.keeper()), store::encode(&keeper)?);
+    if let Body::Regular { data, .. } = &mut keeper.body {
+        *data = id.keeper();
+    }
+    let inode = InodeId(id.0);
+    rows.put(keys::inode(inode), store::encode(&keeper)?);
     let orphan = OrphanRow {
         unlinked_at: now,
         linkable: false,
     };
-    rows.put(keys::orphan(id.keeper()), store::encode(&orphan)?);
+    rows.put(keys::orphan(inode), store::encode(&orphan)?);
     counters.orphans += 1;
     Ok(())
 }
@@ -251,7 +266,7 @@ fn of_inode<S: Rows + ?Sized>(rows: &Overlay<'_, S>, inode: InodeId) -> Result<V
 }
 
 fn put<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, conflict: &Conflict) -> Result<(), StoreError> {
-    let key = keys::conflict(conflict.divergence.chunk.inode, conflict.id);
+    let key = keys::conflict(conflict.inode, conflict.id);
     rows.put(key, store::encode(conflict)?);
     Ok(())
 }

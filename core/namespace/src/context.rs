@@ -21,5 +21,7 @@ pub struct Context<'a> {
     pub(crate) user: Option<&'a Actor>,
     /// The writer, for version vectors.
     pub session: SessionId,
+    /// The highest of the session's own data numbers whose file was purged.
+    pub purged_data: u64,
     pub routing: &'a RoutingTable,
 }

@@ -18,6 +18,7 @@ mod change;
 pub mod command;
 mod conflicts;
 mod context;
+mod data_ids;
 mod locked;
 mod name_hash;
 mod obstacle;

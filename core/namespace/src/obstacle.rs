@@ -1,6 +1,6 @@
 //! Why an operation did not happen: an error, or an obstacle that the leader can remove.
 
-use dfs_common::{Error, Hold, InodeId, Layout, Reason, SessionId};
+use dfs_common::{DataId, Error, Hold, InodeId, Layout, Reason, SessionId};
 use serde::{Deserialize, Serialize};
 
 use crate::store::StoreError;
@@ -22,6 +22,7 @@ pub struct Growing {
     pub inode: InodeId,
     /// The writer's hold, which has ended.
     pub hold: Hold,
+    pub data: DataId,
     pub layout: Layout,
     /// The file has at least this length.
     pub length_bytes: u64,

@@ -2,7 +2,7 @@
 //! text of its own: there the operation answers with the [`ErrorCode`].
 
 use dfs_common::units::{LINK_MAX, XATTR_LIST_MAX_BYTES};
-use dfs_common::{CutEpoch, ErrorCode, InodeId, Reason, SessionId};
+use dfs_common::{CutEpoch, DataId, ErrorCode, InodeId, Reason, SessionId, VolumeId};
 
 use crate::store::keys::PROBES;
 
@@ -72,6 +72,10 @@ pub(crate) enum Refusal {
     NoKey,
     #[error("the wrapped key is too long")]
     KeyTooLong,
+    #[error("the file's key is not wrapped for volume {0}")]
+    KeyOfOtherVolume(VolumeId),
+    #[error("data id {0} is not free")]
+    DataInUse(DataId),
     #[error("the state answers this itself")]
     NotFromRows,
 }
@@ -94,6 +98,7 @@ impl Reason for Refusal {
             Self::DefaultOfFile => ErrorCode::AccessDenied,
             Self::OtherAttribute | Self::NotFromRows => ErrorCode::NotSupported,
             Self::StaleCut { .. } => ErrorCode::StaleCut,
+            Self::KeyOfOtherVolume(_) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
             Self::KeyTooLong => ErrorCode::BadMessage,
         }
     }

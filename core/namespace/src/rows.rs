@@ -4,8 +4,8 @@
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::namespace::{Attributes, FileAttributes, FileKind, WrappedKey};
 use dfs_common::{
-    AccessEpoch, CutEpoch, Hold, HoldEpoch, InodeId, LastCuts, Layout, LockTable, Policy, SessionId, Timestamp, UserId,
-    ValidName, VersionVector, VolumeId,
+    AccessEpoch, CutEpoch, DataId, Hold, HoldEpoch, InodeId, LastCuts, Layout, LockTable, Policy, SessionId, Timestamp,
+    UserId, ValidName, VersionVector, VolumeId,
 };
 
 use crate::obstacle::Growing;
@@ -51,6 +51,7 @@ pub struct InodeRow {
 pub enum Body {
     Regular {
         length_bytes: u64,
+        data: DataId,
         layout: Layout,
         key: WrappedKey,
         versions: VersionVector,
@@ -182,6 +183,14 @@ impl InodeRow {
         matches!(self.body, Body::Directory { .. })
     }
 
+    /// The data of a regular file.
+    pub const fn data(&self) -> Option<DataId> {
+        match self.body {
+            Body::Regular { data, .. } => Some(data),
+            _ => None,
+        }
+    }
+
     /// The directory through which a user reaches the inode. The root's is the root.
     pub(crate) const fn above(&self) -> Option<InodeId> {
         match self.body {
@@ -195,12 +204,16 @@ impl InodeRow {
         match (&self.body, self.hold) {
             (
                 Body::Regular {
-                    length_bytes, layout, ..
+                    length_bytes,
+                    data,
+                    layout,
+                    ..
                 },
                 Some(hold),
             ) if self.growing => Some(Growing {
                 inode,
                 hold,
+                data: *data,
                 layout: *layout,
                 length_bytes: *length_bytes,
             }),
@@ -224,6 +237,7 @@ impl InodeRow {
         let (length_bytes, rdev, file) = match &self.body {
             Body::Regular {
                 length_bytes,
+                data,
                 layout,
                 key,
                 versions,
@@ -232,6 +246,7 @@ impl InodeRow {
                 sparse,
             } => {
                 let file = FileAttributes {
+                    data: *data,
                     layout: *layout,
                     key: key.clone(),
                     versions: versions.clone(),

@@ -10,7 +10,7 @@
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{
     Attributes, Caller, DirectoryEntry, FileKind, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp,
-    NamespaceRead, StatFs, WrappedKey, XattrMode,
+    NamespaceRead, NewData, NewKey, StatFs, WrappedKey, XattrMode,
 };
 use dfs_common::{
     ClusterId, ErrorCode, FileLock, Incarnation, InodeId, LockFamily, LockKind, LockOwner, LockRange, SequenceNumber,
@@ -55,10 +55,14 @@ pub fn name(text: &str) -> ValidName {
     ValidName::new(text.as_bytes()).unwrap()
 }
 
-pub fn key() -> WrappedKey {
-    WrappedKey {
+pub fn key() -> NewKey {
+    let wrapped = WrappedKey {
         kek_version: 1,
         bytes: vec![5; 60],
+    };
+    NewKey {
+        wrapped,
+        ..NewKey::default()
     }
 }
 
@@ -236,7 +240,14 @@ impl<S: Store> Bench<S> {
     }
 
     pub fn create(&mut self, parent: InodeId, text: &str) -> Result<Attributes, ErrorCode> {
-        self.entry(create_op(parent, text))
+        let volume = self.stat(parent).map(|it| it.volume).unwrap_or_default();
+        self.create_with(parent, text, NewKey { volume, ..key() })
+    }
+
+    pub fn create_with(&mut self, parent: InodeId, text: &str, key: NewKey) -> Result<Attributes, ErrorCode> {
+        let mut op = create_op(parent, text);
+        *op.new_key().unwrap().1 = key;
+        self.entry(op)
     }
 
     pub fn mkdir(&mut self, parent: InodeId, text: &str) -> Result<Attributes, ErrorCode> {
@@ -306,7 +317,11 @@ pub fn script() -> Vec<Command> {
         mode: 0o755.into(),
     }];
     for n in 0..40 {
-        ops.push(create_op(InodeId(2), &format!("file-{n}")));
+        let mut op = create_op(InodeId(2), &format!("file-{n}"));
+        if n % 2 == 1 {
+            op.new_key().unwrap().1.data = NewData::OfSession(n);
+        }
+        ops.push(op);
     }
     for n in 0..20 {
         let name = name(&format!("file-{n}"));

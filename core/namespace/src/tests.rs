@@ -140,7 +140,7 @@ fn create_makes_an_empty_file_and_stamps_its_parent() {
     assert_eq!((file.uid, file.gid, file.length_bytes), (1000, 100, 0));
     assert_eq!([file.atime, file.mtime, file.ctime, file.crtime], [bench.now(); 4]);
     let data = file.file.clone().unwrap();
-    assert_eq!((data.key, u64::from(data.layout.seed)), (key(), file.inode.0));
+    assert_eq!((data.key, u64::from(data.layout.seed)), (key().wrapped, file.inode.0));
     let top = bench.stat(TOP).unwrap();
     assert_eq!(
         (top.mtime, top.ctime, top.length_bytes, top.nlink),

@@ -1,4 +1,4 @@
-//! Removal of all chunks of some inodes, from an index on. The head turns it into one removal per
+//! Removal of all chunks of some files, from an index on. The head turns it into one removal per
 //! chunk.
 //!
 //! A range has no request id. Its truncation epoch makes it safe to repeat: a chunk that has seen a
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::{MutateRequest, Mutation, RunsWanted, StorageResponse};
-use dfs_common::{BlockIndex, ChunkId, ChunkIndex, CutEpoch, Epoch, Error, InodeId, Level, RequestId, SessionId};
+use dfs_common::{BlockIndex, ChunkId, ChunkIndex, CutEpoch, DataId, Epoch, Error, Level, RequestId, SessionId};
 
 use super::pending::Waiter;
 use super::refusal::Refusal;
@@ -31,7 +31,7 @@ impl ReplicaCore {
         now: Now,
         epoch: Epoch,
         waiter: WaiterId,
-        (inodes, from, cut): (&[InodeId], ChunkIndex, CutEpoch),
+        (data_ids, from, cut): (&[DataId], ChunkIndex, CutEpoch),
         session: SessionId,
         store: &dyn StoreView,
     ) {
@@ -46,10 +46,10 @@ impl ReplicaCore {
             return self.refuse(waiter, Refusal::TooManyRanges { chain, count });
         }
         let mut chunks = BTreeSet::new();
-        for &inode in inodes {
-            chunks.extend(store.chunks_of(self.chain, inode, from));
+        for &data in data_ids {
+            chunks.extend(store.chunks_of(self.chain, data, from));
             // Staged chunks may not be in the store yet.
-            let staged = ChunkId::new(inode, from)..=ChunkId::new(inode, ChunkIndex(u32::MAX));
+            let staged = ChunkId::new(data, from)..=ChunkId::new(data, ChunkIndex(u32::MAX));
             chunks.extend(self.queues.range(staged).map(|(&chunk, _)| chunk));
         }
         let job = self.id();
@@ -136,7 +136,7 @@ impl ReplicaCore {
         self.advance_range(now, job, store);
     }
 
-    /// Returns where an inode's data ends. While some of the data is not on the second member yet,
+    /// Returns where a file's data ends. While some of it is not on the second member yet,
     /// the request is refused: that data could still be lost with this member, and a file length
     /// that includes it would then show zeros.
     pub(super) fn file_end(
@@ -144,11 +144,11 @@ impl ReplicaCore {
         now: Now,
         epoch: Epoch,
         waiter: WaiterId,
-        inode: InodeId,
+        data: DataId,
         from: ChunkIndex,
         store: &dyn StoreView,
     ) {
-        let chunks = ChunkId::new(inode, from)..=ChunkId::new(inode, ChunkIndex(u32::MAX));
+        let chunks = ChunkId::new(data, from)..=ChunkId::new(data, ChunkIndex(u32::MAX));
         let on_its_way = self
             .queues
             .range(chunks)
@@ -157,24 +157,24 @@ impl ReplicaCore {
         let end = self.admit_at_head(now, epoch).and_then(|()| {
             if on_its_way {
                 let chain = self.chain;
-                return Err(Refusal::EndUnsettled { inode, chain }.into());
+                return Err(Refusal::EndUnsettled { data, chain }.into());
             }
-            Ok(store.file_end(self.chain, inode, from))
+            Ok(store.file_end(self.chain, data, from))
         });
         self.answer(waiter, end.map(|end| Answer::Response(StorageResponse::FileEnd(end))));
     }
 
-    /// Returns which blocks of an inode have data, as the head knows them.
+    /// Returns which blocks of a file have data, as the head knows them.
     pub(super) fn file_runs(
         &mut self,
         now: Now,
         epoch: Epoch,
         waiter: WaiterId,
-        (inode, from, wanted): (InodeId, (ChunkIndex, BlockIndex), RunsWanted),
+        (data, from, wanted): (DataId, (ChunkIndex, BlockIndex), RunsWanted),
         store: &dyn StoreView,
     ) {
         let admitted = self.admit_at_head(now, epoch);
-        let runs = admitted.map(|()| store.file_runs(self.chain, inode, from, wanted));
+        let runs = admitted.map(|()| store.file_runs(self.chain, data, from, wanted));
         self.answer(
             waiter,
             runs.map(|runs| Answer::Response(StorageResponse::FileRuns(runs))),

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, Epoch, Error, ErrorCode, InodeId, Level, Reason, SessionId,
+    BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, DataId, Epoch, Error, ErrorCode, Level, Reason, SessionId,
     StorageId,
 };
 
@@ -116,8 +116,8 @@ pub(super) enum Refusal {
     TooManyRanges { chain: ChainId, count: usize },
     #[error("chunk {0} is being written: try again")]
     ChunkBusy(ChunkId),
-    #[error("chain {chain} is still replicating writes of inode {inode}: try again")]
-    EndUnsettled { inode: InodeId, chain: ChainId },
+    #[error("chain {chain} is still replicating writes of data {data}: try again")]
+    EndUnsettled { data: DataId, chain: ChainId },
     #[error("chain {chain}: a write to these blocks was not committed for {waited_ms} ms")]
     ReadTimedOut { chain: ChainId, waited_ms: u64 },
 

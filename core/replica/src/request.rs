@@ -88,7 +88,7 @@ impl Input {
                 session,
             },
             StorageRequest::RemoveRange {
-                inodes,
+                data_ids,
                 from,
                 cut,
                 session,
@@ -96,23 +96,21 @@ impl Input {
             } => Self::RemoveRange {
                 epoch,
                 waiter,
-                inodes,
+                data_ids,
                 from,
                 cut,
                 session,
             },
-            StorageRequest::FileEnd { inode, from, .. } => Self::FileEnd {
+            StorageRequest::FileEnd { data, from, .. } => Self::FileEnd {
                 epoch,
                 waiter,
-                inode,
+                data,
                 from,
             },
-            StorageRequest::FileRuns {
-                inode, from, wanted, ..
-            } => Self::FileRuns {
+            StorageRequest::FileRuns { data, from, wanted, .. } => Self::FileRuns {
                 epoch,
                 waiter,
-                inode,
+                data,
                 from,
                 wanted,
             },

@@ -87,7 +87,7 @@ impl ReplicaCore {
         let mut ours = BTreeSet::new();
         for (chunk, version) in store.list(self.chain) {
             ours.insert(chunk);
-            if planted::is(Bug::ResyncSkipsChunk) && chunk.inode.0 % 3 == 0 {
+            if planted::is(Bug::ResyncSkipsChunk) && chunk.data.number % 3 == 0 {
                 continue;
             }
             if theirs.get(&chunk) == Some(&version) && !self.queues.contains_key(&chunk) {

@@ -39,24 +39,24 @@ impl ReplicaCore {
             Input::RemoveRange {
                 epoch,
                 waiter,
-                inodes,
+                data_ids,
                 from,
                 cut,
                 session,
-            } => self.remove_range(now, epoch, waiter, (&inodes, from, cut), session, store),
+            } => self.remove_range(now, epoch, waiter, (&data_ids, from, cut), session, store),
             Input::FileEnd {
                 epoch,
                 waiter,
-                inode,
+                data,
                 from,
-            } => self.file_end(now, epoch, waiter, inode, from, store),
+            } => self.file_end(now, epoch, waiter, data, from, store),
             Input::FileRuns {
                 epoch,
                 waiter,
-                inode,
+                data,
                 from,
                 wanted,
-            } => self.file_runs(now, epoch, waiter, (inode, from, wanted), store),
+            } => self.file_runs(now, epoch, waiter, (data, from, wanted), store),
             Input::Neighbour { sender, request } => self.neighbour(now, sender, request, store),
             Input::Applied { ticket, result }
             | Input::Synced { ticket, result }
@@ -171,8 +171,8 @@ impl ReplicaCore {
 mod tests {
     use dfs_common::wire::storage::{FileRuns, RunsWanted, StorageResponse};
     use dfs_common::{
-        BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Epoch, ErrorCode,
-        HybridClock, InodeId, MemberState, RequestId, Rest, SessionId, StorageId, Timestamp,
+        BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch,
+        ErrorCode, HybridClock, MemberState, RequestId, Rest, SessionId, StorageId, Timestamp,
     };
 
     use super::super::types::{Answer, WaiterId};
@@ -210,15 +210,15 @@ mod tests {
             None
         }
 
-        fn file_end(&self, _: ChainId, _: InodeId, _: ChunkIndex) -> Option<(ChunkIndex, u32)> {
+        fn file_end(&self, _: ChainId, _: DataId, _: ChunkIndex) -> Option<(ChunkIndex, u32)> {
             None
         }
 
-        fn file_runs(&self, _: ChainId, _: InodeId, _: (ChunkIndex, BlockIndex), _: RunsWanted) -> FileRuns {
+        fn file_runs(&self, _: ChainId, _: DataId, _: (ChunkIndex, BlockIndex), _: RunsWanted) -> FileRuns {
             FileRuns::default()
         }
 
-        fn chunks_of(&self, _: ChainId, _: InodeId, _: ChunkIndex) -> Vec<ChunkId> {
+        fn chunks_of(&self, _: ChainId, _: DataId, _: ChunkIndex) -> Vec<ChunkId> {
             Vec::new()
         }
 
@@ -256,7 +256,7 @@ mod tests {
         Input::FileEnd {
             epoch: Epoch(1),
             waiter: WaiterId(waiter),
-            inode: InodeId(7),
+            data: DataId::numbered(7),
             from: ChunkIndex(0),
         }
     }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use dfs_common::wire::storage::{FileRuns, ForwardRequest, InstallPart, MutateRequest, RunsWanted, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainId, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Epoch, Error, HybridClock, InodeId,
+    BlockIndex, ChainId, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, Error, HybridClock,
     Level, RequestId, SessionId, StorageId, Timestamp,
 };
 
@@ -43,13 +43,12 @@ pub trait StoreView {
     fn stamp(&self, chunk: ChunkId) -> HybridClock;
     fn block_version(&self, chunk: ChunkId, block: BlockIndex) -> ChunkVersion;
     fn remembered(&self, chunk: ChunkId, id: RequestId) -> Option<ChunkVersion>;
-    /// The last chunk of the inode, at or after `from`, that has data, and the offset in bytes at
+    /// The last chunk of the file, at or after `from`, that has data, and the offset in bytes at
     /// which its data ends.
-    fn file_end(&self, chain: ChainId, inode: InodeId, from: ChunkIndex) -> Option<(ChunkIndex, u32)>;
-    fn file_runs(&self, chain: ChainId, inode: InodeId, from: (ChunkIndex, BlockIndex), wanted: RunsWanted)
-    -> FileRuns;
+    fn file_end(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Option<(ChunkIndex, u32)>;
+    fn file_runs(&self, chain: ChainId, data: DataId, from: (ChunkIndex, BlockIndex), wanted: RunsWanted) -> FileRuns;
     /// Tombstones included.
-    fn chunks_of(&self, chain: ChainId, inode: InodeId, from: ChunkIndex) -> Vec<ChunkId>;
+    fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId>;
     /// Every chunk of the chain with its version, tombstones included.
     fn list(&self, chain: ChainId) -> Vec<(ChunkId, ChunkVersion)>;
     /// Tombstones of removed files in this chain, at most `limit`.
@@ -109,7 +108,7 @@ pub enum Input {
     RemoveRange {
         epoch: Epoch,
         waiter: WaiterId,
-        inodes: Vec<InodeId>,
+        data_ids: Vec<DataId>,
         from: ChunkIndex,
         cut: CutEpoch,
         session: SessionId,
@@ -117,13 +116,13 @@ pub enum Input {
     FileEnd {
         epoch: Epoch,
         waiter: WaiterId,
-        inode: InodeId,
+        data: DataId,
         from: ChunkIndex,
     },
     FileRuns {
         epoch: Epoch,
         waiter: WaiterId,
-        inode: InodeId,
+        data: DataId,
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
     },

@@ -122,7 +122,7 @@ impl Resolver {
     /// The conflict with its file's path.
     async fn entry(&self, id: ConflictId) -> Outcome<ConflictEntry> {
         let entry = find(self.client.conflicts().await?, id)?;
-        let inode = entry.conflict.divergence.chunk.inode;
+        let inode = entry.conflict.inode;
         self.client.conflict(inode, id).await.map_err(Failure::plain)
     }
 
@@ -155,7 +155,7 @@ impl Resolver {
             }
             let id = entry.conflict.id;
             // The group has to search for the path, so request it only now.
-            let resolved = match self.client.conflict(entry.conflict.divergence.chunk.inode, id).await {
+            let resolved = match self.client.conflict(entry.conflict.inode, id).await {
                 Ok(entry) if entry.path.is_some() => self.by_policy(&entry, run).await,
                 // The file is gone or has no name any more, and its conflict will go too.
                 Ok(_) => continue,
@@ -180,7 +180,7 @@ impl Resolver {
     }
 
     async fn is_over(&self, entry: &ConflictEntry) -> bool {
-        let inode = entry.conflict.divergence.chunk.inode;
+        let inode = entry.conflict.inode;
         let now = self.client.conflict(inode, entry.conflict.id).await;
         now.is_ok_and(|now| now.conflict.state.is_settled())
     }
@@ -229,7 +229,7 @@ impl Resolver {
 
 fn file(entry: &ConflictEntry) -> String {
     let path = entry.path.as_deref().map(readable);
-    path.unwrap_or_else(|| format!("inode {}", entry.conflict.divergence.chunk.inode))
+    path.unwrap_or_else(|| format!("inode {}", entry.conflict.inode))
 }
 
 #[cfg(test)]

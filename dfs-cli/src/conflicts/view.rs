@@ -102,7 +102,7 @@ pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictVi
     ConflictView {
         id: conflict.id.0,
         path: entry.path.as_deref().map(readable),
-        inode: divergence.chunk.inode.get(),
+        inode: conflict.inode.get(),
         policy: conflict.policy.to_string(),
         state: match conflict.state {
             ConflictState::Found => "found",
@@ -230,12 +230,13 @@ mod tests {
         ConflictEntry {
             conflict: Conflict {
                 id: ConflictId(71),
+                inode: InodeId(44),
                 found_at: Timestamp::from_parts(951_782_400, 0),
                 policy,
                 divergence: Divergence {
                     node: StorageId(2),
                     chain: ChainId(5),
-                    chunk: ChunkId::new(InodeId(44), ChunkIndex(1)),
+                    chunk: ChunkId::new(dfs_common::DataId::numbered(44), ChunkIndex(1)),
                     theirs: ChunkVector::new(&[version(1, 5)], version(2, 9)),
                     chains: ChunkVector::new(&[version(1, 5)], version(3, 7)),
                     theirs_at: at(60, 1),

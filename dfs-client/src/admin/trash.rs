@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse};
-use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp};
+use dfs_common::wire::namespace::{
+    Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, WrappedKey,
+};
 use dfs_common::wire::trash::TrashEntry;
-use dfs_common::{InodeId, Result, SequenceNumber, TrashId, ValidName};
+use dfs_common::{ErrorCode, InodeId, Result, SequenceNumber, SessionId, TrashId, ValidName, VolumeId};
+use dfs_crypto::{KeyBinding, Keyring};
 use tokio::time::Instant;
 
 use super::{AdminClient, mismatch};
@@ -14,6 +17,9 @@ use super::{AdminClient, mismatch};
 const PAGE: u32 = 512;
 
 const ROOT: Caller = Caller { uid: 0, gid: 0 };
+
+/// An entry of the trash, with the directory and the name that it is to get.
+type Thing = (TrashId, InodeId, ValidName);
 
 impl AdminClient {
     /// Everything in the trash, in the order in which it is removed for good.
@@ -37,41 +43,83 @@ impl AdminClient {
 
     /// Restores each entry of the trash under this name in this directory. Returns the attributes
     /// of each, or why it could not be restored. Directories come back empty, as new inodes, and
-    /// stay in the trash.
-    pub async fn restore(&self, things: &[(TrashId, InodeId, ValidName)]) -> Result<Vec<Result<Attributes>>> {
+    /// stay in the trash. `ring` wraps the key of a file again if its volume is gone.
+    pub async fn restore(&self, things: &[Thing], ring: &Keyring) -> Result<Vec<Result<Attributes>>> {
         let mut all = Vec::with_capacity(things.len());
         // Each part has a session of its own, because a session expires after a while.
         for things in things.chunks(PAGE as usize) {
             let restored = self.in_session(async |session| {
                 let mut restored = Vec::with_capacity(things.len());
-                for (number, (id, parent, name)) in (1..).zip(things) {
-                    let request = MetaRequest::Change(ChangeRequest {
-                        session,
-                        sequence: SequenceNumber(number),
-                        answered_below: SequenceNumber(number),
-                        caller: ROOT,
-                        op: NamespaceOp::Restore {
-                            id: *id,
-                            parent: *parent,
-                            name: name.clone(),
-                        },
-                        hold: None,
-                        shown: None,
-                    });
-                    let MetaResponse::Change(answer) = self.ask(&request, "restoring from the trash").await? else {
-                        return Err(mismatch("metadata server"));
-                    };
-                    restored.push(match answer.outcome {
-                        Ok(NamespaceChange::Entry { attributes, .. }) => Ok(attributes),
-                        Ok(_) => return Err(mismatch("metadata server")),
-                        Err(error) => Err(error),
-                    });
+                let mut sequence = SequenceNumber(0);
+                for thing in things {
+                    let mut outcome = self.restore_one((session, &mut sequence), thing, None).await?;
+                    if matches!(&outcome, Err(error) if error.code == ErrorCode::KeyMisbound) {
+                        outcome = match self.rewrap(session, ring, thing).await {
+                            Ok(key) => self.restore_one((session, &mut sequence), thing, Some(key)).await?,
+                            Err(error) => Err(error),
+                        };
+                    }
+                    restored.push(outcome);
                 }
                 Ok(restored)
             });
             all.extend(restored.await?);
         }
         Ok(all)
+    }
+
+    async fn restore_one(
+        &self,
+        (session, sequence): (SessionId, &mut SequenceNumber),
+        thing: &Thing,
+        key: Option<(VolumeId, WrappedKey)>,
+    ) -> Result<Result<Attributes>> {
+        *sequence = sequence.next();
+        let (id, parent, name) = thing.clone();
+        let request = MetaRequest::Change(ChangeRequest {
+            session,
+            sequence: *sequence,
+            answered_below: *sequence,
+            caller: ROOT,
+            op: NamespaceOp::Restore { id, parent, name, key },
+            hold: None,
+            shown: None,
+        });
+        let MetaResponse::Change(answer) = self.ask(&request, "restoring from the trash").await? else {
+            return Err(mismatch("metadata server"));
+        };
+        match answer.outcome {
+            Ok(NamespaceChange::Entry { attributes, .. }) => Ok(Ok(attributes)),
+            Ok(_) => Err(mismatch("metadata server")),
+            Err(error) => Ok(Err(error)),
+        }
+    }
+
+    /// Wraps the key of a file in the trash for the volume into which it is restored.
+    async fn rewrap(
+        &self,
+        session: SessionId,
+        ring: &Keyring,
+        (id, parent, _): &Thing,
+    ) -> Result<(VolumeId, WrappedKey)> {
+        let reads = [id.inode, *parent]
+            .map(|inode| NamespaceRead::GetAttributes { inode })
+            .to_vec();
+        let request = MetaRequest::Read { session, reads };
+        let MetaResponse::Read(answers) = self.ask(&request, "the key of a file in the trash").await? else {
+            return Err(mismatch("metadata server"));
+        };
+        let answers = answers.into_iter().collect::<Result<Vec<_>>>()?;
+        let [NamespaceAnswer::Attributes(old), NamespaceAnswer::Attributes(directory)] = &answers[..] else {
+            return Err(mismatch("metadata server"));
+        };
+        let file = old.file.as_ref().ok_or_else(|| mismatch("metadata server"))?;
+        let binding = KeyBinding {
+            cluster: self.cluster(),
+            volume: old.volume,
+            data: file.data,
+        };
+        Ok((directory.volume, ring.rewrap(binding, &file.key, directory.volume)?))
     }
 
     /// Removes these entries for good.

@@ -71,12 +71,12 @@ impl Client {
             label: options.label.clone(),
             token: options.token,
         };
-        let session = Session::open(Arc::clone(&leader), Arc::clone(&routing), own, deadline).await?;
+        let keys = Keys::new(cluster, options.keyring);
+        let session = Session::open(Arc::clone(&leader), Arc::clone(&routing), own, keys, deadline).await?;
         routing.fetch(&leader, 0, deadline).await?;
         let mount = Arc::new(Mount::new(
             Arc::clone(&session),
             Chunks::new(network.clone(), Arc::clone(&routing), Arc::clone(&session)),
-            Keys::new(cluster, options.keyring),
             NonceSource::default(),
             Bounds {
                 deadline: options.deadline,

@@ -1,7 +1,7 @@
 //! The names of a directory: looks them up, makes them and removes them.
 
 use dfs_common::wire::namespace::{
-    Attributes, Caller, FileKind, NamespaceAnswer, NamespaceOp, NamespaceRead, NewMode, RenameMode,
+    Attributes, Caller, FileKind, NamespaceAnswer, NamespaceOp, NamespaceRead, NewKey, NewMode, RenameMode,
 };
 use dfs_common::{InodeId, Result, ValidName};
 
@@ -49,10 +49,7 @@ impl Client {
         mode: impl Into<NewMode>,
         rdev: u32,
     ) -> Result<Attributes> {
-        let key = match kind {
-            FileKind::Regular => Some(self.mount().keys.fresh()?),
-            _ => None,
-        };
+        let key = (kind == FileKind::Regular).then(NewKey::default);
         let op = NamespaceOp::Mknod {
             parent,
             name: name.clone(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp, NewMode};
+use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp, NewKey, NewMode};
 use dfs_common::{FileHandleId, InodeId, Result, ValidName};
 use tokio::time::Instant;
 
@@ -100,7 +100,7 @@ impl Client {
             name: name.clone(),
             mode: mode.into(),
             exclusive: if_exists == IfExists::Fail,
-            key: mount.keys.fresh()?,
+            key: NewKey::default(),
         };
         let NamespaceChange::Entry {
             attributes, created, ..
@@ -121,7 +121,7 @@ impl Client {
         parent: InodeId,
         mode: impl Into<NewMode>,
     ) -> Result<(Attributes, FileHandleId)> {
-        let key = self.mount().keys.fresh()?;
+        let key = NewKey::default();
         let client = self.clone();
         let mode = mode.into();
         detached(async move {

@@ -22,7 +22,7 @@ fn is_settled(state: &ConflictState, as_what: Settlement) -> bool {
 }
 
 fn cursor(conflict: &Conflict) -> (InodeId, ConflictId) {
-    (conflict.divergence.chunk.inode, conflict.id)
+    (conflict.inode, conflict.id)
 }
 
 /// Whether conflicts are listed with the paths of their files, which the group has to look up.

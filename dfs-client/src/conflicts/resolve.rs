@@ -36,7 +36,7 @@ impl Client {
     /// `NotFound`: the file is gone. `Exists`: another file has the new file's name. After any
     /// error the conflict can be resolved again.
     pub async fn resolve(&self, entry: &ConflictEntry, choice: Choice, by: &str) -> Result<Option<Vec<u8>>> {
-        let (inode, id) = (entry.conflict.divergence.chunk.inode, entry.conflict.id);
+        let (inode, id) = (entry.conflict.inode, entry.conflict.id);
         let (sibling, how) = match choice {
             Choice::Current => {
                 // Also while the other version is still being copied, since the node that copies it

@@ -54,7 +54,7 @@ impl Versions {
     /// The file's inode.
     #[must_use]
     pub fn inode(&self) -> InodeId {
-        self.conflict.divergence.chunk.inode
+        self.conflict.inode
     }
 
     /// The file's path from the root of the file system.
@@ -88,7 +88,7 @@ impl Client {
         let conflict = &entry.conflict;
         check_open(entry)?;
         let path = entry.path.clone().ok_or(Reason::Gone(conflict.id))?;
-        let inode = conflict.divergence.chunk.inode;
+        let inode = conflict.inode;
         let attributes = self.attributes(inode).await.map_err(or_gone(conflict.id))?;
         let other = self.other_version(conflict, &attributes).await?;
         check_open(&self.one(inode, conflict.id, Paths::Omitted).await?)?;
@@ -110,11 +110,11 @@ impl Client {
     /// Also if no replica has blocks that open.
     pub async fn other_version(&self, conflict: &Conflict, attributes: &Attributes) -> Result<Vec<(u64, Bytes)>> {
         let divergence = &conflict.divergence;
-        let inode = divergence.chunk.inode;
+        let inode = conflict.inode;
         let file = attributes.file.as_ref().ok_or(Reason::NotRegular(inode))?;
         file.layout.check()?;
         let mount = self.mount();
-        let cipher = mount.keys.cipher(inode, &file.key)?;
+        let cipher = mount.session.keys.cipher(attributes, file)?;
         let kept = ChunkId::new(conflict.id.keeper(), divergence.chunk.index);
         let start = file.layout.chunk_start(divergence.chunk.index);
         let mut pieces = Vec::new();
@@ -123,6 +123,7 @@ impl Client {
                 return Err(Reason::NoSuchBlocks(conflict.id).into());
             }
             let reading = Reading {
+                inode,
                 cipher: &cipher,
                 level: Level::Quorum,
                 session: mount.session.id(),

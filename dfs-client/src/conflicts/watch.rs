@@ -101,7 +101,7 @@ impl Watch {
         if last.is_some_and(|(again, _)| Instant::now() < again) {
             return;
         }
-        let inode = entry.conflict.divergence.chunk.inode;
+        let inode = entry.conflict.inode;
         let resolved = async {
             // Only now is the path needed, which costs the group a search.
             let entry = client.conflict(inode, id).await?;

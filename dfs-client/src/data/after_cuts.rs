@@ -52,7 +52,7 @@ impl Mount {
         let own = uncovered(entry, newer, 0);
         let mut gone = Vec::new();
         for run in &entry.runs {
-            let chunk = ChunkId::new(file.inode, run.chunk);
+            let chunk = ChunkId::new(file.data, run.chunk);
             let range = (run.first, run.blocks);
             for (at, (version, bytes)) in (0..).zip(self.read_blocks(file, chain, chunk, range, deadline).await?) {
                 let block = BlockIndex(run.first.0 + at);
@@ -198,7 +198,7 @@ impl Mount {
             return self.ends_as_written(file, chain, entry, deadline).await;
         };
         for run in plan(&file.layout, &bytes.extents) {
-            let chunk = ChunkId::new(file.inode, run.chunk);
+            let chunk = ChunkId::new(file.data, run.chunk);
             let range = (run.first, run.blocks());
             let found = self.read_blocks(file, chain, chunk, range, deadline).await?;
             // Zeros that were written are not a hole.
@@ -224,7 +224,7 @@ impl Mount {
         deadline: Instant,
     ) -> Result<bool> {
         for run in &entry.runs {
-            let chunk = ChunkId::new(file.inode, run.chunk);
+            let chunk = ChunkId::new(file.data, run.chunk);
             let range = (run.first, run.blocks);
             let block = |at: u32| BlockIndex(run.first.0 + at);
             let start = |at: u32| file.layout.block_start(run.chunk, block(at));
@@ -258,11 +258,11 @@ impl Mount {
             if start(run.first.0 + run.blocks) <= removed.start || start(run.first.0) >= removed.end {
                 continue;
             }
-            let chunk = ChunkId::new(file.inode, run.chunk);
+            let chunk = ChunkId::new(file.data, run.chunk);
             let whose = (file.session, file.write_level);
             let found = self
                 .chunks
-                .read_latest(chain, chunk, (run.first, 1), whose, deadline)
+                .read_latest(chain, (file.inode, chunk), (run.first, 1), whose, deadline)
                 .await?;
             let revived = self.chunks.routing().current().chain(chain).map(|info| info.revived);
             let is_hidden = |revived| revived > run.version.epoch && found.version.epoch >= revived;
@@ -285,7 +285,7 @@ impl Mount {
         let Some((index, block)) = entry.last_block() else {
             return Ok(true);
         };
-        let chunk = ChunkId::new(file.inode, index);
+        let chunk = ChunkId::new(file.data, index);
         let found = self.read_blocks(file, chain, chunk, (block, 1), deadline).await?;
         let version = found.first().map(|(version, _)| *version);
         Ok(version == entry.written_as(index, block))

@@ -308,15 +308,15 @@ impl Mount {
             .sync(chain, level, VOUCHES_FOR_NOTHING, whose, deadline)
             .await?;
         let table = self.chunks.routing().current();
-        for (index, version) in self.chunks.seen_of(file.inode) {
+        for (index, version) in self.chunks.seen_of(file.data) {
             let revived = table.chain(chain).map_or(Epoch(0), |info| info.revived);
             if version.epoch >= revived || file.chain_of(&table, index)? != chain {
                 continue;
             }
-            let chunk = ChunkId::new(file.inode, index);
+            let chunk = ChunkId::new(file.data, index);
             if self
                 .chunks
-                .lost_since(chain, chunk, version, file.session, deadline)
+                .lost_since(chain, (file.inode, chunk), version, file.session, deadline)
                 .await?
             {
                 return Err(Reason::ReadThenLost {

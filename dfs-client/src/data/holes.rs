@@ -11,7 +11,7 @@ use std::sync::Arc;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::storage::{FileRun, FileRuns, RunsWanted};
-use dfs_common::{BlockIndex, ChainId, ChunkIndex, InodeId, Layout, Result};
+use dfs_common::{BlockIndex, ChainId, ChunkIndex, DataId, InodeId, Layout, Result};
 use dfs_net::BoxFuture;
 use dfs_tasks::trace;
 use tokio::task::JoinSet;
@@ -55,7 +55,13 @@ impl Mount {
             };
             let start = (ChunkIndex(0), BlockIndex(0));
             let every = self
-                .runs(attributes.inode, &file.layout, start, RunsWanted::Count, deadline)
+                .runs(
+                    (attributes.inode, file.data),
+                    &file.layout,
+                    start,
+                    RunsWanted::Count,
+                    deadline,
+                )
                 .await?;
             let blocks: u64 = every.iter().map(|runs| runs.blocks).sum();
             Ok(blocks * BLOCK_SIZE_BYTES as u64)
@@ -103,7 +109,9 @@ impl Mount {
     ) -> Result<Option<u64>> {
         let layout = &file.layout;
         let from = (layout.chunk_of(offset), layout.block_of(offset));
-        let every = self.runs(file.inode, layout, from, RunsWanted::First, deadline).await?;
+        let every = self
+            .runs((file.inode, file.data), layout, from, RunsWanted::First, deadline)
+            .await?;
         let firsts = every.iter().filter_map(|runs| runs.runs.first());
         let starts = firsts.map(|run| layout.block_start(run.chunk, run.first).max(offset));
         Ok(starts.min())
@@ -125,7 +133,10 @@ impl Mount {
                 (None, Some(found)) if !found.more => None,
                 _ => {
                     let (from, wanted) = ((chunk, block), RunsWanted::First);
-                    let found = self.chunks.file_runs(chain, file.inode, from, wanted, deadline).await?;
+                    let found = self
+                        .chunks
+                        .file_runs(chain, (file.inode, file.data), from, wanted, deadline)
+                        .await?;
                     let run = covering(&found, chunk, block);
                     known.insert(chain, found);
                     run
@@ -144,7 +155,7 @@ impl Mount {
     /// Queries every chain that may have part of the file.
     async fn runs(
         self: &Arc<Self>,
-        inode: InodeId,
+        file: (InodeId, DataId),
         layout: &Layout,
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
@@ -157,7 +168,7 @@ impl Mount {
         for chain in chains {
             let mount = Arc::clone(self);
             questions.spawn(trace::follow(async move {
-                mount.chunks.file_runs(chain, inode, from, wanted, deadline).await
+                mount.chunks.file_runs(chain, file, from, wanted, deadline).await
             }));
         }
         let mut every = Vec::new();

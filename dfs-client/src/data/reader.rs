@@ -284,7 +284,7 @@ impl Mount {
                 // rounding.
                 let stop = ((at / BLOCK_SIZE_BYTES) * BLOCK_SIZE_BYTES + MAX_IO_SIZE_BYTES).min(end);
                 parts.push(Part {
-                    chunk: ChunkId::new(file.inode, span.index),
+                    chunk: ChunkId::new(file.data, span.index),
                     offset: at,
                     length: stop - at,
                 });
@@ -370,7 +370,13 @@ impl Mount {
     ) -> Result<Vec<(ChunkVersion, Vec<u8>)>> {
         let latest = self
             .chunks
-            .read_latest(chain, chunk, range, (file.session, file.write_level), deadline)
+            .read_latest(
+                chain,
+                (file.inode, chunk),
+                range,
+                (file.session, file.write_level),
+                deadline,
+            )
             .await
             .and_then(|found| {
                 let plain = open(&file.cipher, chunk, range, &found.runs, &found.payload)?;
@@ -411,7 +417,7 @@ impl Mount {
                 .chunks
                 .read(
                     chain,
-                    chunk,
+                    (reading.inode, chunk),
                     (first, blocks),
                     (reading.session, reading.level),
                     &avoid,
@@ -422,9 +428,13 @@ impl Mount {
             match open(reading.cipher, chunk, (first, blocks), &found.runs, &found.payload) {
                 Ok(plain) => return Ok((found.runs, plain)),
                 Err(error) => {
-                    tracing::warn!(inode = chunk.inode.0, chunk = chunk.index.0, "storage-{node}: {error}");
+                    tracing::warn!(
+                        inode = reading.inode.0,
+                        chunk = chunk.index.0,
+                        "storage-{node}: {error}"
+                    );
                     if avoid.contains(&node) {
-                        return Err(error.context(format!("inode {} chunk {}", chunk.inode, chunk.index)));
+                        return Err(error.context(format!("inode {} chunk {}", reading.inode, chunk.index)));
                     }
                     avoid.push(node);
                 }

@@ -219,7 +219,7 @@ impl Mount {
             cut,
             deadline,
         } = replay;
-        let chunk = ChunkId::new(file.inode, run.chunk);
+        let chunk = ChunkId::new(file.data, run.chunk);
         let range = (run.first, run.blocks());
         let found = self.read_blocks(file, chain, chunk, range, deadline).await?;
         let mut missing = Vec::new();
@@ -292,7 +292,7 @@ impl Mount {
         let file = replay.file;
         for entry in entries {
             for run in &entry.runs {
-                let chunk = ChunkId::new(file.inode, run.chunk);
+                let chunk = ChunkId::new(file.data, run.chunk);
                 let range = (run.first, run.blocks);
                 let found = self
                     .read_blocks(file, replay.chain, chunk, range, replay.deadline)

@@ -12,7 +12,8 @@ use std::time::Duration;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::{
-    ChainId, ChunkIndex, CutEpoch, Error, InodeId, Layout, Level, Result, RoutingTable, SessionId, Timestamp, VolumeId,
+    ChainId, ChunkIndex, CutEpoch, DataId, Error, InodeId, Layout, Level, Result, RoutingTable, SessionId, Timestamp,
+    VolumeId,
 };
 use dfs_crypto::block::BlockCipher;
 use parking_lot::Mutex;
@@ -95,9 +96,10 @@ pub(crate) struct Inner {
     pub(crate) draws: Draws,
 }
 
-/// The key, level and session of a read.
+/// The file, key, level and session of a read.
 #[derive(Clone, Copy)]
 pub(crate) struct Reading<'a> {
+    pub(crate) inode: InodeId,
     pub(crate) cipher: &'a BlockCipher,
     pub(crate) level: Level,
     pub(crate) session: SessionId,
@@ -105,6 +107,7 @@ pub(crate) struct Reading<'a> {
 
 pub(crate) struct FileState {
     pub(crate) inode: InodeId,
+    pub(crate) data: DataId,
     pub(crate) layout: Layout,
     pub(crate) read_level: Level,
     pub(crate) write_level: Level,
@@ -310,6 +313,7 @@ impl FileState {
 
     pub(crate) fn reading(&self) -> Reading<'_> {
         Reading {
+            inode: self.inode,
             cipher: &self.cipher,
             level: self.read_level,
             session: self.session,

@@ -325,7 +325,10 @@ impl Mount {
         for chain in self.chains(file) {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             questions.spawn(trace::follow(async move {
-                mount.chunks.file_end(chain, file.inode, from, deadline).await
+                mount
+                    .chunks
+                    .file_end(chain, (file.inode, file.data), from, deadline)
+                    .await
             }));
         }
         let mut end = 0;
@@ -521,7 +524,7 @@ impl Mount {
             let (level, whose) = (file.write_level, (file.session, cut));
             let removed = self
                 .chunks
-                .remove_range(chain, level, file.inode, from, whose, deadline);
+                .remove_range(chain, level, (file.inode, file.data), from, whose, deadline);
             let epoch = removed.await?;
             let whose = (file.session, file.inode);
             match self.chunks.sync(chain, level, (epoch, level), whose, deadline).await {
@@ -566,7 +569,7 @@ impl Mount {
         edit: &(dyn Fn(&mut Vec<u8>) + Sync),
         deadline: Instant,
     ) -> Result<()> {
-        let chunk = ChunkId::new(file.inode, index);
+        let chunk = ChunkId::new(file.data, index);
         loop {
             let table = self.chunks.routing().current();
             let chain = file.chain_of(&table, index)?;
@@ -625,10 +628,18 @@ impl Mount {
     ) -> Result<ChunkVersion> {
         let table = self.chunks.routing().current();
         let chain = file.chain_of(&table, index)?;
-        let chunk = ChunkId::new(file.inode, index);
+        let chunk = ChunkId::new(file.data, index);
         let how = (file.write_level, Durability::Now);
         self.chunks
-            .mutate(chain, chunk, (file.session, cut), how, mutation, payload, deadline)
+            .mutate(
+                chain,
+                (file.inode, chunk),
+                (file.session, cut),
+                how,
+                mutation,
+                payload,
+                deadline,
+            )
             .await
             .map(|written| written.version)
     }

@@ -131,6 +131,7 @@ mod tests {
             crtime: zero,
             change: 5,
             file: Some(FileAttributes {
+                data: dfs_common::DataId::default(),
                 layout: Layout::new(ChainTableId(1), 0),
                 key: WrappedKey {
                     kek_version: 1,

@@ -483,7 +483,7 @@ impl Mount {
         from: BaseFrom,
         deadline: Instant,
     ) -> Result<(Vec<BlockCondition>, Vec<Vec<u8>>)> {
-        let chunk = ChunkId::new(file.inode, run.chunk);
+        let chunk = ChunkId::new(file.data, run.chunk);
         let mut conditions = Vec::with_capacity(run.partial.len());
         let mut bases = Vec::with_capacity(run.partial.len());
         let partial: Vec<BlockIndex> = run.partial.keys().copied().collect();
@@ -548,12 +548,12 @@ impl Mount {
         file.cipher
             .seal(run.chunk, run.first, &run.data, &self.nonces, &mut sealed)
             .map_err(Error::from)?;
-        let chunk = ChunkId::new(file.inode, run.chunk);
+        let chunk = ChunkId::new(file.data, run.chunk);
         let how = (file.write_level, durability);
         self.chunks
             .mutate(
                 chain,
-                chunk,
+                (file.inode, chunk),
                 (file.session, cut),
                 how,
                 &mutation,

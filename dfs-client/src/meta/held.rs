@@ -212,6 +212,11 @@ impl Held {
         self.names.values().map(BTreeMap::len).sum::<usize>() + self.count_absent()
     }
 
+    /// The number that the next new inode gets.
+    pub(crate) const fn next_number(&self) -> InodeId {
+        self.next
+    }
+
     pub(crate) const fn numbers_left(&self) -> u64 {
         self.end.0.saturating_sub(self.next.0)
     }

@@ -6,7 +6,7 @@ mod names;
 use dfs_common::wire::hold::HeldDirectory;
 use dfs_common::wire::meta::{ChangeRequest, Reservation, Shown};
 use dfs_common::wire::namespace::{
-    Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, RenameMode,
+    Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, NewKey, RenameMode,
     SetAttributes, SetTime, StatFs, WrappedKey, WriteCommit, XattrMode,
 };
 use dfs_common::{
@@ -493,9 +493,12 @@ fn op(kind: u8, at: InodeId, other: InodeId, number: u8, value: u32) -> Namespac
             name,
             mode: value.into(),
             exclusive: !value.is_multiple_of(3),
-            key: WrappedKey {
-                kek_version: 1,
-                bytes: vec![number; 60],
+            key: NewKey {
+                wrapped: WrappedKey {
+                    kek_version: 1,
+                    bytes: vec![number; 60],
+                },
+                ..NewKey::default()
             },
         },
         2 => NamespaceOp::Mkdir {

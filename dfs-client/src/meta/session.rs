@@ -31,6 +31,7 @@ use super::reason::Reason;
 use super::refusals::Told;
 use super::statahead::Statahead;
 use crate::clock::FileClock;
+use crate::keys::Keys;
 use crate::routing::RoutingCache;
 
 pub(crate) use life::Introduction;
@@ -53,6 +54,7 @@ pub(crate) struct Session {
     pub(super) routing: Arc<RoutingCache>,
     pub(super) ahead: Ahead,
     pub(crate) file_clock: FileClock,
+    pub(crate) keys: Keys,
     own: Introduction,
     life: watch::Sender<Arc<Life>>,
     expired: Notify,
@@ -101,6 +103,7 @@ impl Session {
         leader: Arc<Leader>,
         routing: Arc<RoutingCache>,
         own: Introduction,
+        keys: Keys,
         deadline: Instant,
     ) -> Result<Arc<Self>> {
         let file_clock = FileClock::default();
@@ -110,6 +113,7 @@ impl Session {
             routing,
             ahead: Ahead::new(),
             file_clock,
+            keys,
             own,
             life: watch::Sender::new(life),
             expired: Notify::new(),

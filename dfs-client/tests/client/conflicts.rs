@@ -82,10 +82,12 @@ async fn setup(policy: ConflictPolicy) -> Setup {
     current.resize(END + 100, b'c');
     client.write(handle, 0, Bytes::from(other.clone())).await.unwrap();
     client.fsync(handle, SyncScope::All).await.unwrap();
-    let chunk = ChunkId::new(inode, ChunkIndex(1));
-    let chain = ChainId((inode.0 as u32 + 1) % 3 + 1);
+    let data = attributes.file.unwrap().data;
+    let chunk = ChunkId::new(data, ChunkIndex(1));
+    let chain = ChainId((data.spread() + 1) % 3 + 1);
     let conflict = Conflict {
         id: ID,
+        inode,
         found_at: now(),
         policy,
         divergence: Divergence {
@@ -390,7 +392,7 @@ async fn an_other_version_of_which_nothing_is_left_is_not_kept_without_a_word() 
         .world
         .lock()
         .chunks
-        .retain(|chunk, _| chunk.inode != ID.keeper());
+        .retain(|chunk, _| chunk.data != ID.keeper());
     let error = setup.resolve(Choice::Both).await.unwrap_err();
     assert!(error.detail.contains("--keep current"), "{error}");
     assert_eq!(setup.how(), None);

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use crate::fake::{CHUNK_SIZE, Cluster};
 use bytes::Bytes;
 use dfs_client::{Client, IfExists, OpenMode, SyncScope};
-use dfs_common::wire::namespace::{Caller, SetAttributes, SetTime};
-use dfs_common::{Error, ErrorCode, FileHandleId, InodeId, StorageId, Timestamp, ValidName};
+use dfs_common::wire::namespace::{Caller, FileKind, SetAttributes, SetTime};
+use dfs_common::{Error, ErrorCode, FileHandleId, InodeId, StorageId, Timestamp, ValidName, VolumeId};
 
 const ROOT: Caller = Caller { uid: 0, gid: 0 };
 const READ: OpenMode = OpenMode {
@@ -653,5 +653,59 @@ async fn a_write_that_outlives_its_handle_is_told_and_takes_no_room_with_it() {
             whole(&other, inode).await == expected,
             "round {round}: the write is lost"
         );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_that_a_metadata_server_swaps_are_refused() {
+    let mut setup = setup().await;
+    let writer = setup.client().await;
+    let mut inodes = Vec::new();
+    for text in ["secret", "public"] {
+        let (inode, handle) = create(&writer, text).await;
+        writer.write(handle, 0, Bytes::from(text)).await.unwrap();
+        writer.fsync(handle, SyncScope::All).await.unwrap();
+        writer.release(handle).unwrap();
+        inodes.push(inode);
+    }
+    let truth = setup.cluster.world.lock().inodes[&inodes[0]].clone();
+    let other = setup.cluster.world.lock().inodes[&inodes[1]].file.clone().unwrap();
+    let mut lies = [truth.clone(), truth.clone(), truth.clone()];
+    lies[0].file.as_mut().unwrap().key = other.key;
+    lies[1].file.as_mut().unwrap().data = other.data;
+    lies[2].volume = VolumeId::FIRST;
+    // The writer has both ciphers in its cache; the other client has none.
+    for client in [writer, setup.client().await] {
+        for lie in &lies {
+            setup.cluster.world.lock().inodes.insert(truth.inode, lie.clone());
+            let refused = client.open(truth.inode, READ).await.unwrap_err();
+            assert_eq!(refused.code, ErrorCode::Corrupt, "{refused}");
+            assert!(refused.detail.contains("was not made for data"), "{refused}");
+        }
+        setup.cluster.world.lock().inodes.insert(truth.inode, truth.clone());
+        assert_eq!(whole(&client, truth.inode).await, b"secret");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_create_is_repeated_only_if_the_volume_of_its_directory_was_unknown() {
+    let mut setup = setup().await;
+    let client = setup.client().await;
+    // The fake group has no mkdir.
+    let (directory, _) = create(&client, "volume").await;
+    setup
+        .cluster
+        .world
+        .lock()
+        .inodes
+        .entry(directory)
+        .and_modify(|it| (it.kind, it.file, it.volume) = (FileKind::Directory, None, VolumeId::FIRST));
+    let informed = setup.client().await;
+    informed.lookup(InodeId::ROOT, &name("volume")).await.unwrap();
+    for (client, text, requests) in [(&client, "a", 2), (&client, "b", 1), (&informed, "c", 1)] {
+        let before = setup.cluster.world.lock().counts.changes;
+        let made = client.create(ROOT, directory, &name(text), 0o644, IfExists::Fail).await;
+        assert_eq!(made.unwrap().0.volume, VolumeId::FIRST);
+        assert_eq!(setup.cluster.world.lock().counts.changes - before, requests, "{text}");
     }
 }

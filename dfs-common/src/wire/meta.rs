@@ -20,8 +20,8 @@ use crate::conflict::{ConflictEntry, ConflictId, Divergence, Settlement, Verdict
 use crate::errno::Scarce;
 use crate::error::Error;
 use crate::id::{
-    ChainId, ChunkId, Epoch, Hold, HoldEpoch, Incarnation, InodeId, MetaId, NodeName, RoutingVersion, SessionId,
-    StorageId, StoreId,
+    ChainId, ChunkId, DataId, Epoch, Hold, HoldEpoch, Incarnation, InodeId, MetaId, NodeName, RoutingVersion,
+    SessionId, StorageId, StoreId,
 };
 use crate::level::Level;
 use crate::name::ValidName;
@@ -227,7 +227,12 @@ pub enum MetaRequest {
     },
     Audit(AuditRequest),
     Health(HealthRequest),
+    /// Which inode points to each of these data ids, at most [`DATA_OWNERS_MAX`].
+    DataOwners(Vec<DataId>),
 }
+
+/// Most data ids in one [`MetaRequest::DataOwners`].
+pub const DATA_OWNERS_MAX: usize = 1_024;
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
 /// of the last of them. Later starts have higher numbers.
@@ -332,6 +337,7 @@ pub enum MetaResponse {
     UserAdded(UserId),
     Audit(AuditAnswer),
     HealthEvents(HealthEvents),
+    DataOwners(Vec<Option<InodeId>>),
 }
 
 impl MetaResponse {

@@ -6,7 +6,7 @@ pub use super::access::{AccessAnswer, AccessExplained, SetAccess};
 use crate::access::{PrincipalName, Rights};
 use crate::cut::{CutEpoch, CutKind, LastCuts};
 
-use crate::id::InodeId;
+use crate::id::{DataId, InodeId, SessionId};
 use crate::layout::Layout;
 use crate::lock::{FileLock, LockOwner, LockRange, LockTable};
 use crate::name::ValidName;
@@ -28,11 +28,44 @@ pub enum FileKind {
 }
 
 /// A file's data key, wrapped with the key-encryption key of this version (AES-256-GCM: nonce 12 B,
-/// key 32 B, tag 16 B). Servers cannot unwrap it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// key 32 B, tag 16 B). Servers cannot unwrap it. It opens only with the file's volume and data id.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WrappedKey {
     pub kek_version: u32,
     pub bytes: Vec<u8>,
+}
+
+/// The key of a file that is being created, and what it is bound to.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct NewKey {
+    /// Must be the volume of the directory.
+    pub volume: VolumeId,
+    pub data: NewData,
+    pub wrapped: WrappedKey,
+}
+
+/// Which data id a new file gets. A session cannot name an id of another session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum NewData {
+    /// The one with the number of the new inode, for a session that has reserved that number.
+    #[default]
+    LikeInode,
+    /// One of the session's own numbers, which begin at 1.
+    OfSession(u64),
+}
+
+impl NewData {
+    /// The id, if this session creates this inode.
+    #[must_use]
+    pub const fn id(self, session: SessionId, inode: InodeId) -> DataId {
+        match self {
+            Self::LikeInode => DataId::numbered(inode.0),
+            Self::OfSession(number) => DataId {
+                origin: session,
+                number,
+            },
+        }
+    }
 }
 
 /// What `stat(2)` returns, and what a client needs to reach the data.
@@ -67,6 +100,7 @@ pub struct Attributes {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileAttributes {
+    pub data: DataId,
     pub layout: Layout,
     pub key: WrappedKey,
     pub versions: VersionVector,
@@ -203,7 +237,7 @@ pub enum NamespaceOp {
         name: ValidName,
         mode: NewMode,
         exclusive: bool,
-        key: WrappedKey,
+        key: NewKey,
     },
     /// Creates a regular file without a name (`O_TMPFILE`). It exists while the session has it
     /// open, or until `Link` gives it a name.
@@ -211,7 +245,7 @@ pub enum NamespaceOp {
         /// The directory from which it inherits its group and its policy.
         parent: InodeId,
         mode: NewMode,
-        key: WrappedKey,
+        key: NewKey,
     },
     Mkdir {
         parent: InodeId,
@@ -225,7 +259,7 @@ pub enum NamespaceOp {
         kind: FileKind,
         mode: NewMode,
         rdev: u32,
-        key: Option<WrappedKey>,
+        key: Option<NewKey>,
     },
     Symlink {
         parent: InodeId,
@@ -322,6 +356,8 @@ pub enum NamespaceOp {
         id: TrashId,
         parent: InodeId,
         name: ValidName,
+        /// For a regular file whose volume is gone: its key, wrapped for the volume of `parent`.
+        key: Option<(VolumeId, WrappedKey)>,
     },
     /// Sets who may do what with a file or directory.
     SetAccess {
@@ -331,6 +367,18 @@ pub enum NamespaceOp {
 }
 
 impl NamespaceOp {
+    /// The directory in which this creates a regular file, if it does, and the file's key.
+    pub const fn new_key(&mut self) -> Option<(InodeId, &mut NewKey)> {
+        match self {
+            Self::Create { parent, key, .. }
+            | Self::CreateUnnamed { parent, key, .. }
+            | Self::Mknod {
+                parent, key: Some(key), ..
+            } => Some((*parent, key)),
+            _ => None,
+        }
+    }
+
     /// Whether the operation makes the metadata larger.
     #[must_use]
     pub const fn takes_room(&self) -> bool {

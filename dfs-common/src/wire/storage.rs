@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::access::Capability;
 use crate::cut::CutEpoch;
 use crate::error::Error;
-use crate::id::{BlockIndex, ChainId, ChunkId, ChunkIndex, Epoch, InodeId, RequestId, SessionId, StorageId};
+use crate::id::{BlockIndex, ChainId, ChunkId, ChunkIndex, DataId, Epoch, RequestId, SessionId, StorageId};
 use crate::level::Level;
 use crate::time::Timestamp;
 use crate::units::MAX_CHUNK_BLOCKS;
@@ -115,30 +115,30 @@ pub enum StorageRequest {
         written: Level,
         session: SessionId,
     },
-    /// Removes, on every member of this chain, all chunks of the inodes at or after `from`. A chunk
+    /// Removes, on every member of this chain, all chunks of this data at or after `from`. A chunk
     /// that has seen a later truncation epoch stays, so a late duplicate of this request removes
     /// nothing that was written after its cut.
     RemoveRange {
         chain: ChainId,
         epoch: Epoch,
-        inodes: Vec<InodeId>,
+        data_ids: Vec<DataId>,
         from: ChunkIndex,
         cut: CutEpoch,
         session: SessionId,
     },
-    /// Where the inode's data at or after chunk `from` ends on this chain. The head answers,
+    /// Where the data at or after chunk `from` ends on this chain. The head answers,
     /// because it has every acknowledged write, and waits until its successor has the same data.
     FileEnd {
         chain: ChainId,
         epoch: Epoch,
-        inode: InodeId,
+        data: DataId,
         from: ChunkIndex,
     },
-    /// Which blocks of the inode exist on this chain, starting at `from`. Answered by the head.
+    /// Which blocks of the data exist on this chain, starting at `from`. Answered by the head.
     FileRuns {
         chain: ChainId,
         epoch: Epoch,
-        inode: InodeId,
+        data: DataId,
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
     },
@@ -347,7 +347,7 @@ impl BlockRun {
 /// Most runs in one [`FileRuns`].
 pub const FILE_RUNS_MAX: usize = 1_024;
 
-/// What to return about the blocks of an inode.
+/// What to return about the blocks of a data id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunsWanted {
     /// The first [`FILE_RUNS_MAX`] runs.
@@ -364,7 +364,7 @@ pub struct FileRun {
     pub blocks: u32,
 }
 
-/// The blocks of an inode that a chain has. Everything between the runs is a hole.
+/// The blocks of a data id that a chain has. Everything between the runs is a hole.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileRuns {
     /// In order.

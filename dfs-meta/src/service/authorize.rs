@@ -131,6 +131,11 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             matches!(peer.role, Role::Client | Role::Admin),
             "clients and admins",
         ),
+        MetaRequest::DataOwners(_) => (
+            "find the files of chunks",
+            matches!(peer.role, Role::Client | Role::Admin),
+            "clients and admins",
+        ),
         MetaRequest::Diverged(_) | MetaRequest::Reconciled { .. } => (
             "say what a storage node brought back",
             peer.role == Role::Storage,

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use dfs_common::conflict::{ConflictId, Divergence};
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_CHUNK_SIZE_BYTES};
-use dfs_common::wire::meta::{MetaResponse, NodeAction};
+use dfs_common::wire::meta::{DATA_OWNERS_MAX, MetaResponse, NodeAction};
 use dfs_common::{
-    ChainId, ChunkId, Epoch, Level, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId, StorageId, layout,
+    ChainId, ChunkId, DataId, Epoch, Level, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId, StorageId,
+    layout,
 };
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
@@ -75,13 +76,32 @@ pub(super) async fn reconciled(
         end_bytes,
     };
     let until = Instant::now() + time;
+    // A new leader may not have applied the creation of the file yet.
+    shared.consensus.read_barrier().await?;
+    let owners = shared.blocking(move |state| state.data_owners(&[chunk.data])).await?;
+    let files: Vec<_> = owners.into_iter().flatten().collect();
     match shared
-        .propose_claimed(command, SessionId::SYSTEM, &[chunk.inode], until)
+        .propose_claimed(command, SessionId::SYSTEM, &files, until)
         .await?
     {
         (Outcome::Administered(done), _) => done.map(|()| MetaResponse::Reconciled),
         (other, _) => Err(unexpected(&other)),
     }
+}
+
+/// Finds the files to which chunks belong.
+pub(super) async fn data_owners(shared: &Shared, data: Vec<DataId>) -> Result<MetaResponse> {
+    if data.len() > DATA_OWNERS_MAX {
+        return Err(RequestError::TooMany {
+            count: data.len(),
+            what: "data ids",
+            limit: DATA_OWNERS_MAX,
+        }
+        .into());
+    }
+    shared.consensus.read_barrier().await?;
+    let owners = shared.blocking(move |state| state.data_owners(&data)).await?;
+    Ok(MetaResponse::DataOwners(owners))
 }
 
 /// Checks that this peer resyncs that member of the chain, and that the chunk is in the chain,

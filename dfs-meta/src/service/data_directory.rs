@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::error::StartError;
 
 /// Version of the directory's layout. The server refuses any other.
-const FORMAT: u32 = 13;
+const FORMAT: u32 = 14;
 
 const LOCK_FILE: &str = "LOCK";
 const NODE_FILE: &str = "node.json";

@@ -164,6 +164,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             how,
             by,
         } => conflicts::settle(shared, peer, (inode, conflict), (how, by), time).await,
+        MetaRequest::DataOwners(data) => chains::data_owners(shared, data).await,
         MetaRequest::Trash { after, limit } => trash::list(shared, after, limit).await,
         MetaRequest::EmptyTrash(entries) => trash::empty(shared, peer, entries, time).await,
         // Every server answers these, whether it leads or not; see `answer`.

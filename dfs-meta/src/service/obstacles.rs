@@ -209,7 +209,7 @@ impl Asker {
         let request = StorageRequest::FileEnd {
             chain,
             epoch: info.epoch,
-            inode: growing.inode,
+            data: growing.data,
             from,
         };
         match self.storage.call(head, address, &request, time).await {

@@ -14,8 +14,9 @@ use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, S
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::trash::TrashEntry;
 use dfs_common::{
-    Capability, ClusterId, Error, Hold, Incarnation, InodeId, MetaId, NodeName, Result, RoutingTable, SequenceNumber,
-    SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User, UserId, ValidName, VolumeInfo, codec,
+    Capability, ClusterId, DataId, Error, Hold, Incarnation, InodeId, MetaId, NodeName, Result, RoutingTable,
+    SequenceNumber, SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User, UserId, ValidName,
+    VolumeInfo, codec,
 };
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -82,6 +83,8 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn audit_has_grown(&self) -> Result<bool>;
     fn audit_continues(&self, signed: Option<&Checkpoint>, next: &Checkpoint) -> Result<bool>;
     fn paths_of(&self, inodes: &[InodeId]) -> Result<Vec<Option<Vec<u8>>>>;
+    fn data_owners(&self, data: &[DataId]) -> Result<Vec<Option<InodeId>>>;
+    fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>>;
     fn orphans(&self, limit: usize) -> Result<Vec<InodeId>>;
     fn counts(&self) -> Counts;
     fn health(&self) -> Result<HealthRow>;
@@ -243,6 +246,14 @@ impl<S: Store> Applied for State<S> {
 
     fn paths_of(&self, inodes: &[InodeId]) -> Result<Vec<Option<Vec<u8>>>> {
         Ok(Self::paths_of(self, inodes)?)
+    }
+
+    fn data_owners(&self, data: &[DataId]) -> Result<Vec<Option<InodeId>>> {
+        Ok(Self::data_owners(self, data)?)
+    }
+
+    fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>> {
+        Ok(Self::data_of(self, inodes)?)
     }
 
     fn orphans(&self, limit: usize) -> Result<Vec<InodeId>> {

@@ -12,12 +12,12 @@ use dfs_common::wire::meta::{
     ChangeRequest, Heartbeat, HeartbeatAnswer, KeepAlive, LiveSessions, MetaRequest, MetaResponse, NODE_LEASE_MS, Signs,
 };
 use dfs_common::wire::namespace::{
-    Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, WrappedKey, WriteCommit,
+    Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, NewKey, WrappedKey, WriteCommit,
 };
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
-    ChainId, ChunkIndex, ClusterId, Epoch, ErrorCode, Incarnation, InodeId, MetaId, NodeName, Role, RoutingTable,
-    RoutingVersion, SequenceNumber, SessionId, StorageId, StoreId, ValidName,
+    ChainId, ChunkIndex, ClusterId, DataId, Epoch, ErrorCode, Incarnation, InodeId, MetaId, NodeName, Role,
+    RoutingTable, RoutingVersion, SequenceNumber, SessionId, StorageId, StoreId, ValidName,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -116,27 +116,27 @@ impl Consensus for Alone {
     async fn shutdown(&self) {}
 }
 
-/// Storage nodes that count the removals of each inode and know where files end. They answer the
+/// Storage nodes that count the removals of each file and know where files end. They answer the
 /// first request of each chain with `StaleEpoch`.
 #[derive(Default)]
 struct Chains {
     removed: Mutex<BTreeMap<(u32, u64), usize>>,
-    /// Where each inode ends, according to the only chain that has data.
-    ends: Mutex<BTreeMap<InodeId, (ChunkIndex, u32)>>,
-    asked: Mutex<BTreeSet<(ChainId, InodeId)>>,
+    /// Where each file ends, according to the only chain that has data.
+    ends: Mutex<BTreeMap<DataId, (ChunkIndex, u32)>>,
+    asked: Mutex<BTreeSet<(ChainId, DataId)>>,
     /// This chain serves nobody.
     away: Mutex<Option<ChainId>>,
 }
 
 impl Chains {
-    fn file_end(&self, chain: ChainId, inode: InodeId) -> StorageResponse {
+    fn file_end(&self, chain: ChainId, data: DataId) -> StorageResponse {
         if *self.away.lock() == Some(chain) {
             return StorageResponse::Failed(ErrorCode::LeaseLost.into());
         }
-        if self.asked.lock().insert((chain, inode)) {
+        if self.asked.lock().insert((chain, data)) {
             return StorageResponse::Failed(ErrorCode::StaleEpoch.into());
         }
-        let end = self.ends.lock().get(&inode).copied();
+        let end = self.ends.lock().get(&data).copied();
         StorageResponse::FileEnd(end.filter(|_| chain == ChainId(2)))
     }
 }
@@ -150,16 +150,16 @@ impl StorageCaller for Chains {
         request: &StorageRequest,
         _: Duration,
     ) -> dfs_common::Result<StorageResponse> {
-        if let StorageRequest::FileEnd { chain, inode, .. } = request {
-            return Ok(self.file_end(*chain, *inode));
+        if let StorageRequest::FileEnd { chain, data, .. } = request {
+            return Ok(self.file_end(*chain, *data));
         }
-        let StorageRequest::RemoveRange { chain, inodes, .. } = request else {
+        let StorageRequest::RemoveRange { chain, data_ids, .. } = request else {
             return Err(ErrorCode::BadMessage.into());
         };
         let mut removed = self.removed.lock();
         let mut again = true;
-        for inode in inodes {
-            let count = removed.entry((chain.0, inode.0)).or_default();
+        for data in data_ids {
+            let count = removed.entry((chain.0, data.number)).or_default();
             *count += 1;
             again &= *count == 1;
         }
@@ -428,9 +428,12 @@ fn create_op(file: &str) -> NamespaceOp {
         name: name(file),
         mode: 0o644.into(),
         exclusive: true,
-        key: WrappedKey {
-            kek_version: 1,
-            bytes: vec![7; 60],
+        key: NewKey {
+            wrapped: WrappedKey {
+                kek_version: 1,
+                bytes: vec![7; 60],
+            },
+            ..NewKey::default()
         },
     }
 }
@@ -708,7 +711,11 @@ async fn a_length_is_found_when_storage_nodes_know_that_its_writer_has_ended() {
     world.storage().await;
     *world.deaf.lock() = true;
     let inodes = world.left_growing(1).await;
-    world.chains.ends.lock().insert(inodes[0], (ChunkIndex(0), 5_000));
+    world
+        .chains
+        .ends
+        .lock()
+        .insert(DataId::numbered(inodes[0].0), (ChunkIndex(0), 5_000));
     let session = world.session().await;
     world.beat_all().await;
     let soon = Duration::from_millis(200);
@@ -739,11 +746,11 @@ async fn lengths_that_were_left_unsaid_are_found_on_the_chains() {
     }
     {
         let mut ends = world.chains.ends.lock();
-        ends.insert(inodes[0], (ChunkIndex(2), 100));
+        ends.insert(DataId::numbered(inodes[0].0), (ChunkIndex(2), 100));
         // A damaged chunk counts as a whole one.
-        ends.insert(inodes[1], (ChunkIndex(1), u32::MAX));
+        ends.insert(DataId::numbered(inodes[1].0), (ChunkIndex(1), u32::MAX));
         // Shorter than the reported length.
-        ends.insert(inodes[2], (ChunkIndex(0), 10));
+        ends.insert(DataId::numbered(inodes[2].0), (ChunkIndex(0), 10));
     }
     let session = world.session().await;
     // Listing the files does not wait for their lengths.

@@ -43,6 +43,7 @@ impl Service for Requests {
             }
             MetaRequest::Conflicts { .. }
             | MetaRequest::Trash { .. }
+            | MetaRequest::DataOwners(_)
             | MetaRequest::Hold(_)
             | MetaRequest::Audit(_) => 1,
             _ => 0,

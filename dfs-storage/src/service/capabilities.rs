@@ -1,23 +1,23 @@
 //! What users of the cluster may reach on this node.
 //!
 //! A storage node knows neither names nor permissions. The metadata group gives a user a capability
-//! for each inode that the user may read or write. The user's mount presents it here once, and
-//! every request about the inode is checked against it. A capability is valid until the next
+//! for each data id that the user may read or write. The user's mount presents it here once, and
+//! every request about the data id is checked against it. A capability is valid until the next
 //! epoch, and heartbeats tell the node when that begins.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use dfs_common::wire::storage::StorageRequest;
-use dfs_common::{AccessKey, Capability, CutEpoch, ErrorCode, InodeId, Reason, Result, SessionId, UserId};
+use dfs_common::{AccessKey, Capability, CutEpoch, DataId, ErrorCode, Reason, Result, SessionId, UserId};
 use lru::LruCache;
 use parking_lot::Mutex;
 
-/// Pairs of user and inode that are remembered. For any other pair, the mount presents its
+/// Pairs of user and data id that are remembered. For any other pair, the mount presents its
 /// capability again.
-const INODES_MAX: NonZeroUsize = NonZeroUsize::new(1 << 16).unwrap();
+const DATA_IDS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 16).unwrap();
 
-/// Sessions of one user that are remembered for one inode.
+/// Sessions of one user that are remembered for one data id.
 const SESSIONS_MAX: usize = 64;
 
 /// Capabilities in one request.
@@ -28,12 +28,12 @@ const PRESENTED_MAX: usize = 64;
 enum CapabilityError {
     #[error("{0} capabilities in one request; {PRESENTED_MAX} are allowed")]
     TooMany(usize),
-    #[error("client-{} shows a forged capability for inode {inode}", .user.0)]
-    Forged { user: UserId, inode: InodeId },
+    #[error("client-{} shows a forged capability for data {data}", .user.0)]
+    Forged { user: UserId, data: DataId },
     #[error("client-{} is a user, and may not ask this of a storage node", .user.0)]
     NotForUsers { user: UserId },
-    #[error("client-{} has shown no capability for this use of inode {inode}", .user.0)]
-    Missing { user: UserId, inode: InodeId },
+    #[error("client-{} has shown no capability for this use of data {data}", .user.0)]
+    Missing { user: UserId, data: DataId },
 }
 
 impl Reason for CapabilityError {
@@ -46,24 +46,24 @@ impl Reason for CapabilityError {
     }
 }
 
-type Known = LruCache<(UserId, InodeId), BTreeMap<SessionId, Capability>>;
+type Known = LruCache<(UserId, DataId), BTreeMap<SessionId, Capability>>;
 
 /// See the module.
 pub(crate) struct Capabilities(Mutex<Known>);
 
 impl Default for Capabilities {
     fn default() -> Self {
-        Self(Mutex::new(LruCache::new(INODES_MAX)))
+        Self(Mutex::new(LruCache::new(DATA_IDS_MAX)))
     }
 }
 
 impl std::fmt::Debug for Capabilities {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Capabilities({} inodes)", self.0.lock().len())
+        write!(f, "Capabilities({} data ids)", self.0.lock().len())
     }
 }
 
-/// What a request does with an inode.
+/// What a request does with a data id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Use {
     /// A write to part of a block needs this too, to read the rest of the block.
@@ -75,26 +75,26 @@ enum Use {
 /// What a request of a user needs.
 enum Needs<'a> {
     Nothing,
-    /// The right to use these inodes, in this session if the request names one.
-    Inodes(&'a [InodeId], Use, Option<SessionId>),
+    /// The right to use these data ids, in this session if the request names one.
+    DataIds(&'a [DataId], Use, Option<SessionId>),
     Refused,
 }
 
 fn needs(request: &StorageRequest) -> Needs<'_> {
     match request {
-        StorageRequest::Mutate(request) => Needs::Inodes(
-            std::slice::from_ref(&request.chunk.inode),
+        StorageRequest::Mutate(request) => Needs::DataIds(
+            std::slice::from_ref(&request.chunk.data),
             Use::Write(request.cut),
             Some(request.id.session),
         ),
         StorageRequest::Read { chunk, session, .. } => {
-            Needs::Inodes(std::slice::from_ref(&chunk.inode), Use::Read, Some(*session))
+            Needs::DataIds(std::slice::from_ref(&chunk.data), Use::Read, Some(*session))
         }
         StorageRequest::RemoveRange {
-            inodes, cut, session, ..
-        } if *cut != CutEpoch::GONE => Needs::Inodes(inodes, Use::Write(*cut), Some(*session)),
-        StorageRequest::FileEnd { inode, .. } | StorageRequest::FileRuns { inode, .. } => {
-            Needs::Inodes(std::slice::from_ref(inode), Use::Read, None)
+            data_ids, cut, session, ..
+        } if *cut != CutEpoch::GONE => Needs::DataIds(data_ids, Use::Write(*cut), Some(*session)),
+        StorageRequest::FileEnd { data, .. } | StorageRequest::FileRuns { data, .. } => {
+            Needs::DataIds(std::slice::from_ref(data), Use::Read, None)
         }
         // A sync changes nothing: it only makes acknowledged writes durable.
         StorageRequest::Sync { session, .. } if *session != SessionId::SYSTEM => Needs::Nothing,
@@ -114,18 +114,18 @@ impl Capabilities {
         }
         let forged = |capability: &&Capability| !key.is_some_and(|key| key.made(user, capability));
         if let Some(forged) = shown.iter().find(forged) {
-            let inode = forged.inode;
-            return Err(CapabilityError::Forged { user, inode }.into());
+            let data = forged.data;
+            return Err(CapabilityError::Forged { user, data }.into());
         }
         let mut known = self.0.lock();
         for capability in shown {
-            let of_inode = known.get_or_insert_mut((user, capability.inode), BTreeMap::new);
+            let of_data = known.get_or_insert_mut((user, capability.data), BTreeMap::new);
             // Capabilities of earlier epochs are no longer valid.
-            of_inode.retain(|_, known| known.epoch >= capability.epoch);
-            if of_inode.len() >= SESSIONS_MAX {
-                of_inode.pop_first();
+            of_data.retain(|_, known| known.epoch >= capability.epoch);
+            if of_data.len() >= SESSIONS_MAX {
+                of_data.pop_first();
             }
-            of_inode.insert(capability.session, *capability);
+            of_data.insert(capability.session, *capability);
         }
         Ok(())
     }
@@ -135,9 +135,9 @@ impl Capabilities {
     /// # Errors
     /// `NoCapability` if the user has to present one first, `Unauthorized` if none would do.
     pub(crate) fn check(&self, key: Option<AccessKey>, user: UserId, request: &StorageRequest) -> Result<()> {
-        let (inodes, how, session) = match needs(request) {
+        let (data_ids, how, session) = match needs(request) {
             Needs::Nothing => return Ok(()),
-            Needs::Inodes(inodes, how, session) => (inodes, how, session),
+            Needs::DataIds(data_ids, how, session) => (data_ids, how, session),
             Needs::Refused => return Err(CapabilityError::NotForUsers { user }.into()),
         };
         let fits = |capability: &Capability| {
@@ -149,13 +149,13 @@ impl Capabilities {
             is_present && allows && session.is_none_or(|session| session == capability.session)
         };
         let mut known = self.0.lock();
-        let mut is_allowed = |inode: &InodeId| {
-            let of_inode = known.get(&(user, *inode));
-            of_inode.is_some_and(|sessions| sessions.values().any(fits))
+        let mut is_allowed = |data: &DataId| {
+            let of_data = known.get(&(user, *data));
+            of_data.is_some_and(|sessions| sessions.values().any(fits))
         };
-        match inodes.iter().find(|inode| !is_allowed(inode)) {
+        match data_ids.iter().find(|data| !is_allowed(data)) {
             None => Ok(()),
-            Some(&inode) => Err(CapabilityError::Missing { user, inode }.into()),
+            Some(&data) => Err(CapabilityError::Missing { user, data }.into()),
         }
     }
 }
@@ -176,11 +176,11 @@ mod tests {
         }
     }
 
-    fn read(inode: u64, session: u64) -> StorageRequest {
+    fn read(data: u64, session: u64) -> StorageRequest {
         StorageRequest::Read {
             chain: ChainId(1),
             epoch: Epoch(1),
-            chunk: ChunkId::new(InodeId(inode), ChunkIndex(0)),
+            chunk: ChunkId::new(DataId::numbered(data), ChunkIndex(0)),
             first: BlockIndex(0),
             blocks: 1,
             level: Level::One,
@@ -189,11 +189,11 @@ mod tests {
         }
     }
 
-    fn remove(inodes: &[u64], cut: CutEpoch) -> StorageRequest {
+    fn remove(data_ids: &[u64], cut: CutEpoch) -> StorageRequest {
         StorageRequest::RemoveRange {
             chain: ChainId(1),
             epoch: Epoch(1),
-            inodes: inodes.iter().copied().map(InodeId).collect(),
+            data_ids: data_ids.iter().copied().map(DataId::numbered).collect(),
             from: ChunkIndex(0),
             cut,
             session: SessionId(5),
@@ -208,8 +208,8 @@ mod tests {
             checked.err().map(|error| error.code)
         };
         assert_eq!(code(ALICE, &read(9, 5)), Some(ErrorCode::NoCapability));
-        let reads = key(3).grant(ALICE, SessionId(5), (InodeId(9), CutEpoch(1)), (true, false));
-        let writes = key(3).grant(ALICE, SessionId(5), (InodeId(10), CutEpoch(1)), (false, true));
+        let reads = key(3).grant(ALICE, SessionId(5), (DataId::numbered(9), CutEpoch(1)), (true, false));
+        let writes = key(3).grant(ALICE, SessionId(5), (DataId::numbered(10), CutEpoch(1)), (false, true));
         known.present(Some(key(3)), ALICE, &[reads, writes]).unwrap();
         assert_eq!(code(ALICE, &read(9, 5)), None);
         assert_eq!(code(ALICE, &read(10, 5)), None, "to complete a block");
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn capabilities_end_with_their_epoch_and_cannot_be_made_up() {
         let known = Capabilities::default();
-        let capability = key(3).grant(ALICE, SessionId(5), (InodeId(9), CutEpoch::NONE), (true, true));
+        let capability = key(3).grant(ALICE, SessionId(5), (DataId::numbered(9), CutEpoch::NONE), (true, true));
         assert!(known.present(Some(key(3)), BOB, &[capability]).is_err());
         assert!(known.present(None, ALICE, &[capability]).is_err());
         known.present(Some(key(3)), ALICE, &[capability]).unwrap();
@@ -258,7 +258,7 @@ mod tests {
     fn an_old_session_stays_when_many_new_ones_use_the_file() {
         let known = Capabilities::default();
         let grant = |epoch, session| {
-            let of = (InodeId(9), CutEpoch::NONE);
+            let of = (DataId::numbered(9), CutEpoch::NONE);
             key(epoch).grant(ALICE, SessionId(session), of, (true, true))
         };
         for session in 5..200 {

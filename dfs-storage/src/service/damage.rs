@@ -234,12 +234,12 @@ impl DamageTable {
 
 #[cfg(test)]
 mod tests {
-    use dfs_common::{ChunkIndex, InodeId, StorageId};
+    use dfs_common::{ChunkIndex, DataId, StorageId};
 
     use super::*;
 
     fn chunk(index: u32) -> ChunkId {
-        ChunkId::new(InodeId(1), ChunkIndex(index))
+        ChunkId::new(DataId::numbered(1), ChunkIndex(index))
     }
 
     #[tokio::test]

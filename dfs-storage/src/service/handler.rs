@@ -31,8 +31,8 @@ const MAX_DEADLINE: Duration = Duration::from_secs(30);
 /// Chunks in one listing. With their digests they fit well within a message header.
 const MAX_LISTED_CHUNKS: u32 = 4_096;
 
-/// Inodes in one removal.
-const MAX_REMOVED_INODES: usize = 4_096;
+/// Data ids in one removal.
+const MAX_REMOVED_DATA_IDS: usize = 4_096;
 
 const MAX_READ_BLOCKS: u32 = (MAX_IO_SIZE_BYTES / BLOCK_SIZE_BYTES) as u32 + 1;
 
@@ -250,9 +250,9 @@ async fn answer(
     match &mut request {
         StorageRequest::Mutate(request) => request.level = write_level(request, floor),
         StorageRequest::Sync { level, .. } => *level = floor.map_or(*level, |floor| floor.max(*level)),
-        StorageRequest::RemoveRange { inodes, .. } if inodes.len() > MAX_REMOVED_INODES => {
-            let (inodes, limit) = (inodes.len(), MAX_REMOVED_INODES);
-            return Err(RequestError::TooManyInodes { inodes, limit }.into());
+        StorageRequest::RemoveRange { data_ids, .. } if data_ids.len() > MAX_REMOVED_DATA_IDS => {
+            let (data_ids, limit) = (data_ids.len(), MAX_REMOVED_DATA_IDS);
+            return Err(RequestError::TooManyDataIds { data_ids, limit }.into());
         }
         StorageRequest::InstallChunk { .. } => let_disk_catch_up(&node.store, deadline).await,
         _ => {}

@@ -15,9 +15,9 @@ use dfs_common::wire::storage::{
     BlockCondition, ChunkSummary, MutateRequest, Mutation, StorageRequest, StorageResponse,
 };
 use dfs_common::{
-    BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, Epoch, Error,
-    ErrorCode, InodeId, Level, MemberState, NodeInfo, NodeName, RequestId, Rest, Result, RetryClass, Role,
-    RoutingTable, SequenceNumber, SessionId, StorageId, codec,
+    BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch,
+    Error, ErrorCode, Level, MemberState, NodeInfo, NodeName, RequestId, Rest, Result, RetryClass, Role, RoutingTable,
+    SequenceNumber, SessionId, StorageId, codec,
 };
 use dfs_crypto::certificate::CertificateAuthority;
 use dfs_net::{Endpoint, Incoming, Outgoing, Peer, Service};
@@ -458,8 +458,8 @@ fn write(first: u32, blocks: u32, conditions: Vec<BlockCondition>) -> Mutation {
     }
 }
 
-fn chunk(inode: u64) -> ChunkId {
-    ChunkId::new(InodeId(inode), ChunkIndex(0))
+fn chunk(data: u64) -> ChunkId {
+    ChunkId::new(DataId::numbered(data), ChunkIndex(0))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -512,27 +512,27 @@ async fn a_chain_loses_a_member_and_gets_it_back() {
     println!("the same, durable: {:?} each", start.elapsed() / rounds);
 
     // One member goes offline. The others continue, and truncate and remove chunks that it has.
-    for (inode, node) in [(2, 3), (3, 1)] {
+    for (data, node) in [(2, 3), (3, 1)] {
         cluster
-            .mutate(10 + inode, chunk(inode), write(0, 8, vec![]), 5, false)
+            .mutate(10 + data, chunk(data), write(0, 8, vec![]), 5, false)
             .await
             .unwrap();
         cluster.stop_node(node).await;
         cluster.meta.set(node, MemberState::Offline);
         cluster
-            .mutate(20 + inode, chunk(inode), write(3, 2, vec![]), 6, true)
+            .mutate(20 + data, chunk(data), write(3, 2, vec![]), 6, true)
             .await
             .unwrap();
         cluster
-            .mutate(30 + inode, chunk(inode), Mutation::truncate(5), 0, false)
+            .mutate(30 + data, chunk(data), Mutation::truncate(5), 0, false)
             .await
             .unwrap();
         cluster
-            .mutate(40 + inode, chunk(1), Mutation::Remove, 0, false)
+            .mutate(40 + data, chunk(1), Mutation::Remove, 0, false)
             .await
             .unwrap();
         for n in 0..40 {
-            let id = 100 * inode + n;
+            let id = 100 * data + n;
             cluster
                 .mutate(id, chunk(100 + n), write(0, 8, vec![]), n as u8, false)
                 .await
@@ -542,7 +542,7 @@ async fn a_chain_loses_a_member_and_gets_it_back() {
         cluster.start_node(node).await;
         let mut n = 0;
         while cluster.meta.state(node) != Some(MemberState::Serving) || n < 20 {
-            let id = 10_000 * inode + n;
+            let id = 10_000 * data + n;
             cluster
                 .mutate(id, chunk(100 + n % 50), write((n % 7) as u32, 1, vec![]), 9, n % 5 == 0)
                 .await
@@ -644,10 +644,10 @@ async fn a_write_may_depend_on_nothing_having_been_cut() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn rot_of_any_member_is_mended_from_the_others() {
     let mut cluster = Cluster::start().await;
-    for inode in 1..=4 {
-        let value = 0x70 + inode as u8;
+    for data in 1..=4 {
+        let value = 0x70 + data as u8;
         cluster
-            .mutate(inode, chunk(inode), write(0, 4, vec![]), value, true)
+            .mutate(data, chunk(data), write(0, 4, vec![]), value, true)
             .await
             .unwrap();
     }
@@ -685,9 +685,9 @@ async fn rot_of_any_member_is_mended_from_the_others() {
             .until(|meta| meta.state(node) == Some(MemberState::Serving))
             .await;
     }
-    for (inode, value) in [(1, 0x71), (2, 0x72), (3, 0x73), (4, 0x74), (5, 0x75)] {
+    for (data, value) in [(1, 0x71), (2, 0x72), (3, 0x73), (4, 0x74), (5, 0x75)] {
         for node in 1..=3 {
-            cluster.until_mended(node, chunk(inode), value).await;
+            cluster.until_mended(node, chunk(data), value).await;
         }
     }
     for node in 1..=3 {
@@ -719,7 +719,7 @@ fn remove_range(chain: &ChainInfo, chunk: ChunkId, session: SessionId, cut: CutE
     StorageRequest::RemoveRange {
         chain: CHAIN,
         epoch: chain.epoch,
-        inodes: vec![chunk.inode],
+        data_ids: vec![chunk.data],
         from: ChunkIndex(0),
         cut,
         session,
@@ -765,7 +765,7 @@ impl Cluster {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_evicted_session_is_refused() {
     let cluster = Cluster::start().await;
-    let chunk = ChunkId::new(InodeId(9), ChunkIndex(0));
+    let chunk = ChunkId::new(DataId::numbered(9), ChunkIndex(0));
     let chain = cluster.chain();
     let head = chain.head().unwrap();
     for session in [1, 2] {
@@ -823,7 +823,7 @@ async fn an_evicted_session_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_late_removal_takes_nothing_newer_and_a_removed_file_has_no_holes() {
     let cluster = Cluster::start().await;
-    let chunk = ChunkId::new(InodeId(9), ChunkIndex(0));
+    let chunk = ChunkId::new(DataId::numbered(9), ChunkIndex(0));
     let chain = cluster.chain();
     let head = chain.head().unwrap();
     let put = async |sequence, cut| {

@@ -20,8 +20,8 @@ pub(super) enum RequestError {
     NotMember { from: StorageId, chain: ChainId },
     #[error("storage-{0} is shutting down")]
     Stopping(StorageId),
-    #[error("{inodes} inodes in one removal; the limit is {limit}")]
-    TooManyInodes { inodes: usize, limit: usize },
+    #[error("{data_ids} data ids in one removal; the limit is {limit}")]
+    TooManyDataIds { data_ids: usize, limit: usize },
     #[error("a read of {blocks} blocks; the limit is {limit}")]
     TooManyBlocks { blocks: u32, limit: u32 },
     #[error("the request is not for a chain")]
@@ -41,7 +41,7 @@ impl Reason for RequestError {
             Self::NotInChain { .. } => ErrorCode::NotInChain,
             Self::NotPredecessor { .. } => ErrorCode::StaleEpoch,
             Self::Stopping(_) => ErrorCode::Unreachable,
-            Self::TooManyInodes { .. } | Self::TooManyBlocks { .. } | Self::ForNoChain => ErrorCode::BadMessage,
+            Self::TooManyDataIds { .. } | Self::TooManyBlocks { .. } | Self::ForNoChain => ErrorCode::BadMessage,
             Self::NoResponse => ErrorCode::Internal,
             Self::Replaced(_) => ErrorCode::Overloaded,
             Self::TimedOut { .. } => ErrorCode::Timeout,

@@ -134,7 +134,7 @@ mod tests {
     use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
     use dfs_common::wire::storage::{Mutation, Origin};
     use dfs_common::{
-        BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, Epoch, HybridClock, InodeId, Level,
+        BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, DataId, Epoch, HybridClock, Level,
         RequestId, StorageId,
     };
 
@@ -143,7 +143,7 @@ mod tests {
     use crate::disk::sim::{Image, Operation};
     use crate::store::{StoreError, StoreOptions};
 
-    const CHUNK: ChunkId = ChunkId::new(InodeId(7), ChunkIndex(0));
+    const CHUNK: ChunkId = ChunkId::new(DataId::numbered(7), ChunkIndex(0));
     const WRITE_BYTES: u64 = 64 * (BLOCK_SIZE_BYTES + SEAL_SIZE_BYTES) as u64;
 
     fn open(disk: &SimDisk) -> ChunkStore {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! segment   header (512 B, one sector) .. 4096 | record | record | ...
-//! record    header (136 B) | meta | payload | zeros to a multiple of 64
+//! record    header (144 B) | meta | payload | zeros to a multiple of 64
 //!           meta: one crc32c per block (Write, Data), or the chunk's whole state (State)
 //!           payload: seals (28 B each), then ciphertexts, exactly as sent over the network
 //! ```
@@ -17,12 +17,12 @@ use std::ops::Range;
 
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, Epoch, HybridClock, InodeId, Level,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch, HybridClock, Level,
     RequestId, SequenceNumber, SessionId, StorageId, StoreId, Timestamp,
 };
 
 /// Version of all files in the store's directory. Any other version is refused.
-pub(super) const FORMAT_VERSION: u32 = 4;
+pub(super) const FORMAT_VERSION: u32 = 5;
 
 /// Offset of a segment's first record. The header has a page of its own, so that rewriting it never
 /// touches a sector with data.
@@ -31,7 +31,7 @@ pub(super) const DATA_START: u32 = 4096;
 /// A segment's header is one sector, which is written whole or not at all.
 pub(super) const SEGMENT_HEADER_BYTES: usize = 512;
 
-pub(super) const RECORD_HEADER_BYTES: usize = 136;
+pub(super) const RECORD_HEADER_BYTES: usize = 144;
 
 /// Records start at multiples of this, so that a scan past damage has few places to try.
 pub(super) const RECORD_ALIGN_BYTES: usize = 64;
@@ -75,7 +75,7 @@ impl Writer {
         self.u64(version.counter);
     }
     pub(super) fn chunk(&mut self, chunk: ChunkId) {
-        self.u64(chunk.inode.0);
+        self.bytes(&chunk.data.to_bytes());
         self.u32(chunk.index.0);
     }
     pub(super) fn stamp(&mut self, stamp: HybridClock) {
@@ -118,7 +118,8 @@ impl Reader<'_> {
         })
     }
     pub(super) fn chunk(&mut self) -> Option<ChunkId> {
-        Some(ChunkId::new(InodeId(self.u64()?), ChunkIndex(self.u32()?)))
+        let (origin, number) = (SessionId(self.u64()?), self.u64()?);
+        Some(ChunkId::new(DataId { origin, number }, ChunkIndex(self.u32()?)))
     }
     pub(super) fn stamp(&mut self) -> Option<HybridClock> {
         Some(HybridClock {
@@ -499,12 +500,12 @@ pub(super) fn block_checksum(
     seal: &[u8],
     ciphertext: &[u8],
 ) -> u32 {
-    let mut name = [0; 32];
-    name[..8].copy_from_slice(&chunk.inode.0.to_le_bytes());
-    name[8..12].copy_from_slice(&chunk.index.0.to_le_bytes());
-    name[12..16].copy_from_slice(&block.0.to_le_bytes());
-    name[16..24].copy_from_slice(&version.epoch.0.to_le_bytes());
-    name[24..].copy_from_slice(&version.counter.to_le_bytes());
+    let mut name = [0; 40];
+    name[..16].copy_from_slice(&chunk.data.to_bytes());
+    name[16..20].copy_from_slice(&chunk.index.0.to_le_bytes());
+    name[20..24].copy_from_slice(&block.0.to_le_bytes());
+    name[24..32].copy_from_slice(&version.epoch.0.to_le_bytes());
+    name[32..].copy_from_slice(&version.counter.to_le_bytes());
     crc32c::crc32c_append(crc32c::crc32c_append(crc32c::crc32c(&name), seal), ciphertext)
 }
 

@@ -428,9 +428,15 @@ impl Index {
         chain: ChainId,
         after: Option<ChunkId>,
     ) -> impl Iterator<Item = (ChunkId, &Entry)> {
-        let from = after.map_or(Bound::Included((chain, ChunkId::default())), |chunk| {
-            Bound::Excluded((chain, chunk))
-        });
+        self.chain_from(chain, after.map_or(Bound::Unbounded, Bound::Excluded))
+    }
+
+    /// Chunks of one chain from this bound on.
+    pub(super) fn chain_from(&self, chain: ChainId, from: Bound<ChunkId>) -> impl Iterator<Item = (ChunkId, &Entry)> {
+        let from = match from {
+            Bound::Unbounded => Bound::Included((chain, ChunkId::default())),
+            bound => bound.map(|chunk| (chain, chunk)),
+        };
         self.chunks
             .range((from, Bound::Unbounded))
             .take_while(move |((of, _), _)| *of == chain)
@@ -607,7 +613,7 @@ mod tests {
         let mut index = Index::default();
         let (chain, chunk) = (
             ChainId(1),
-            ChunkId::new(dfs_common::InodeId(7), dfs_common::ChunkIndex(0)),
+            ChunkId::new(dfs_common::DataId::numbered(7), dfs_common::ChunkIndex(0)),
         );
         index.restore(chain, chunk, Entry::default());
         assert_eq!(index.live_chunks(), 1);

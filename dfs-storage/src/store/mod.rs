@@ -34,6 +34,7 @@ mod trouble;
 mod types;
 
 use std::io;
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +45,7 @@ use dfs_common::wire::storage::{
     BlockRun, ChunkMemory, ChunkState, ChunkSummary, FileRun, FileRuns, Mutation, Origin, RunsWanted,
 };
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, CutEpoch, HybridClock, InodeId, RequestId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, CutEpoch, DataId, HybridClock, RequestId,
     Scarce, StoreId,
 };
 
@@ -65,20 +66,11 @@ pub use types::{
     Usage,
 };
 
-/// Chunks of an inode at or after `from`, tombstones included.
-fn of_inode(
-    index: &Index,
-    chain: ChainId,
-    inode: InodeId,
-    from: ChunkIndex,
-) -> impl Iterator<Item = (ChunkId, &Entry)> {
-    let after = from.0.checked_sub(1).map_or_else(
-        || ChunkId::new(InodeId(inode.0.saturating_sub(1)), ChunkIndex(u32::MAX)),
-        |before| ChunkId::new(inode, ChunkIndex(before)),
-    );
+/// Chunks of a data id at or after `from`, tombstones included.
+fn of_data(index: &Index, chain: ChainId, data: DataId, from: ChunkIndex) -> impl Iterator<Item = (ChunkId, &Entry)> {
     index
-        .chain_after(chain, Some(after))
-        .take_while(move |(chunk, _)| chunk.inode == inode)
+        .chain_from(chain, Bound::Included(ChunkId::new(data, from)))
+        .take_while(move |(chunk, _)| chunk.data == data)
 }
 
 /// The fewest segments with which a store works.
@@ -421,18 +413,18 @@ impl ChunkStore {
         kept.map(|(chunk, _)| chunk).take(limit).collect()
     }
 
-    /// Chunks of an inode at or after `from`, tombstones included.
-    pub fn chunks_of(&self, chain: ChainId, inode: InodeId, from: ChunkIndex) -> Vec<ChunkId> {
+    /// Chunks of a data id at or after `from`, tombstones included.
+    pub fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId> {
         let index = self.log.index.read();
-        of_inode(&index, chain, inode, from).map(|(chunk, _)| chunk).collect()
+        of_data(&index, chain, data, from).map(|(chunk, _)| chunk).collect()
     }
 
-    /// The inode's last chunk at or after `from` that has data, and the number of bytes from its
+    /// The file's last chunk at or after `from` that has data, and the number of bytes from its
     /// start to the end of the data. That is `u32::MAX` if a mutation of the chunk is lost, so that
     /// the end is unknown.
-    pub fn file_end(&self, chain: ChainId, inode: InodeId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
+    pub fn file_end(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
         let index = self.log.index.read();
-        let ends = of_inode(&index, chain, inode, from).filter_map(|(chunk, entry)| {
+        let ends = of_data(&index, chain, data, from).filter_map(|(chunk, entry)| {
             if entry.removed {
                 return None;
             }
@@ -446,17 +438,17 @@ impl ChunkStore {
         ends.last()
     }
 
-    /// The inode's blocks that have data, from the given one on.
+    /// The file's blocks that have data, from the given one on.
     pub fn file_runs(
         &self,
         chain: ChainId,
-        inode: InodeId,
+        data: DataId,
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
     ) -> FileRuns {
         let index = self.log.index.read();
         let mut found = FileRuns::default();
-        for (chunk, entry) in of_inode(&index, chain, inode, from.0).filter(|(_, entry)| !entry.removed) {
+        for (chunk, entry) in of_data(&index, chain, data, from.0).filter(|(_, entry)| !entry.removed) {
             let least = if chunk.index == from.0 { from.1.0 } else { 0 };
             for extent in entry.extents.iter().filter(|extent| extent.end() > least) {
                 let first = extent.first.0.max(least);

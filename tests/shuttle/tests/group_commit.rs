@@ -8,7 +8,7 @@ use bytes::Bytes;
 use dfs_common::units::SEAL_SIZE_BYTES;
 use dfs_common::wire::storage::{Mutation, Origin};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, Epoch, HybridClock, InodeId, Level,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch, HybridClock, Level,
     RequestId, StorageId, errno,
 };
 use dfs_shuttle::disk::sim::{Image, Operation};
@@ -43,7 +43,7 @@ fn open(disk: &SimDisk) -> ChunkStore {
 }
 
 const fn chunk(writer: u64) -> ChunkId {
-    ChunkId::new(InodeId(writer), ChunkIndex(0))
+    ChunkId::new(DataId::numbered(writer), ChunkIndex(0))
 }
 
 fn write(store: &ChunkStore, writer: u64, counter: u64) -> Result<(), StoreError> {

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
-use dfs_common::{ChainId, ChunkId, ChunkIndex, ChunkVersion, InodeId};
+use dfs_common::{ChainId, ChunkId, ChunkIndex, ChunkVersion, DataId};
 use dfs_storage::store::ChunkRead;
 
 use crate::schedule::BLOCKS;
 
 /// The chunk with this number. Each chain has every second one.
 pub(crate) const fn chunk_id(chunk: u64) -> ChunkId {
-    ChunkId::new(InodeId(100 + chunk), ChunkIndex(0))
+    ChunkId::new(DataId::numbered(100 + chunk), ChunkIndex(0))
 }
 
 pub(crate) const fn chain_of(chunk: u64) -> ChainId {

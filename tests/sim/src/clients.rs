@@ -205,7 +205,7 @@ impl World {
             (Op::FileEnd { .. }, _) => StorageRequest::FileEnd {
                 chain,
                 epoch,
-                inode: chunk.inode,
+                data: chunk.data,
                 from: ChunkIndex(0),
             },
             (Op::Sync { .. }, _) => {
@@ -222,7 +222,7 @@ impl World {
             _ => StorageRequest::RemoveRange {
                 chain,
                 epoch,
-                inodes: vec![chunk.inode],
+                data_ids: vec![chunk.data],
                 from: ChunkIndex(0),
                 cut: pending.cut,
                 session,

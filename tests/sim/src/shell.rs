@@ -146,7 +146,7 @@ impl World {
                     }
                     self.watch_cut(at, chunk, (before, version), origin);
                 }
-                self.note(at, "apply", chunk.inode.0, version.epoch.0 << 32 | version.counter);
+                self.note(at, "apply", chunk.data.number, version.epoch.0 << 32 | version.counter);
                 input
             }
             StoreWork::Sync { .. } => {
@@ -163,7 +163,7 @@ impl World {
             } => {
                 let done = part.done;
                 let input = member_store::carry_out(&store, chain, work);
-                self.note(at, "install", chunk.inode.0, version.counter);
+                self.note(at, "install", chunk.data.number, version.counter);
                 if done && matches!(input, Input::InstallDone { result: Ok(()), .. }) {
                     self.nodes[at].rotten.remove(&chunk);
                 }

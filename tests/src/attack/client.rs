@@ -12,7 +12,7 @@ use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::NamespaceRead;
 use dfs_common::wire::storage::{MutateRequest, Mutation, StorageRequest, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, CutEpoch, Epoch, InodeId, Level, NodeName, RequestId, Role,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, CutEpoch, DataId, Epoch, InodeId, Level, NodeName, RequestId, Role,
     RoutingVersion, SequenceNumber, SessionId,
 };
 use dfs_crypto::CertificateAuthority;
@@ -49,7 +49,7 @@ pub(super) fn send_payloads(target: &Target, at_once: usize, stop: &Stop) -> any
     let request = StorageRequest::Mutate(MutateRequest {
         chain: ChainId(1),
         epoch: Epoch(0),
-        chunk: ChunkId::new(InodeId::ROOT, ChunkIndex(0)),
+        chunk: ChunkId::new(DataId::numbered(1), ChunkIndex(0)),
         id: RequestId {
             session: SessionId(1),
             channel: 0,

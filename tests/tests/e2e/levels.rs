@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use dfs_common::DataId;
 use dfs_tests::faults::inject::{Tracer, trace};
 use dfs_tests::faults::load::{Load, Plan, Promise};
 use dfs_tests::faults::schedule::{META, STORAGE};
@@ -84,9 +85,9 @@ fn every_pair_keeps_its_promise() {
     assert!(verified.ok(), "{}{}", verified.stdout, verified.stderr);
 }
 
-/// Finds a file of one chunk in a suitable place. `fits` gets its inode and the members of its
+/// Finds a file of one chunk in a suitable place. `fits` gets its data id and the members of its
 /// chain, head first.
-fn file_where(cluster: &HostCluster, directory: &Path, fits: impl Fn(u64, &[&str]) -> bool) -> PathBuf {
+fn file_where(cluster: &HostCluster, directory: &Path, fits: impl Fn(DataId, &[&str]) -> bool) -> PathBuf {
     (0..128)
         .map(|number| {
             let at = directory.join(format!("f{number}"));
@@ -100,7 +101,7 @@ fn file_where(cluster: &HostCluster, directory: &Path, fits: impl Fn(u64, &[&str
             let place: Value = serde_json::from_str(&place.stdout).unwrap();
             let members = place["chunks"][0]["chain"]["members"].as_array().unwrap();
             let names: Vec<&str> = members.iter().map(|member| member["name"].as_str().unwrap()).collect();
-            fits(place["inode"].as_u64().unwrap(), &names)
+            fits(serde_json::from_value(place["data"].clone()).unwrap(), &names)
         })
         .expect("of so many files one lies there")
 }
@@ -168,7 +169,7 @@ fn one_and_one_is_stale_at_times_and_never_goes_back() {
     // Reads of this file begin at the third member. New data gets there through the second one,
     // which is slow.
     let directory = directory(&mounts[0], "ONE", "ONE");
-    let lies = |inode, members: &[&str]| members[1] == "storage-2" && inode % 3 == 2;
+    let lies = |data: DataId, members: &[&str]| members[1] == "storage-2" && data.spread() % 3 == 2;
     let written = file_where(&cluster, &directory, lies);
     let read = mounts[1].join(written.strip_prefix(&mounts[0]).unwrap());
     let writer = OpenOptions::new().write(true).open(written).unwrap();

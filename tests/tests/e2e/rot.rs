@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
@@ -384,6 +384,8 @@ fn what_is_rotten_everywhere_is_an_error() {
             .iter()
             .any(|error| error["outcome"].as_str().unwrap().starts_with("lost"))
     );
+    let inode = fs::metadata(&path).unwrap().ino();
+    assert!(errors(&cluster).iter().any(|error| error["inode"] == inode));
     let verified = dfs(["verify", path.to_str().unwrap()]);
     assert!(
         !verified.ok() && verified.stdout.contains("damaged") && verified.stdout.contains("chunk 0 block 1"),

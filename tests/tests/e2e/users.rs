@@ -17,9 +17,9 @@ use dfs_common::wire::namespace::{
 };
 use dfs_common::wire::storage::{MutateRequest, Mutation, StorageRequest, StorageResponse};
 use dfs_common::{
-    BlockIndex, Capability, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, CutKind, Epoch, ErrorCode, Hold,
-    HoldEpoch, InodeId, Level, NodeName, PolicyChange, RequestId, Role, RoutingVersion, SequenceNumber, SessionId,
-    StorageId, User, UserId, ValidName, layout,
+    BlockIndex, Capability, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, CutKind, DataId, Epoch, ErrorCode,
+    Hold, HoldEpoch, InodeId, Level, NodeName, PolicyChange, RequestId, Role, RoutingVersion, SequenceNumber,
+    SessionId, StorageId, User, UserId, ValidName, layout,
 };
 use dfs_crypto::{CertificateAuthority, Credentials};
 use dfs_net::{Endpoint, NetError, Peer};
@@ -238,11 +238,11 @@ impl Hostile {
         }
     }
 
-    fn read_blocks(&self, inode: InodeId, session: SessionId) -> Result<(), ErrorCode> {
+    fn read_blocks(&self, data: DataId, session: SessionId) -> Result<(), ErrorCode> {
         let request = StorageRequest::Read {
             chain: ChainId(1),
             epoch: Epoch(1),
-            chunk: ChunkId::new(inode, ChunkIndex(0)),
+            chunk: ChunkId::new(data, ChunkIndex(0)),
             first: BlockIndex(0),
             blocks: 1,
             level: Level::One,
@@ -251,6 +251,12 @@ impl Hostile {
         };
         self.storage(&request, &[])
     }
+}
+
+fn data_of(cluster: &DevCluster, file: &Path) -> DataId {
+    let place = cluster.admin(&["where", file.to_str().unwrap(), "-o", "json"]);
+    let place: serde_json::Value = serde_json::from_str(&place.expect_ok("where").stdout).unwrap();
+    serde_json::from_value(place["data"].clone()).unwrap()
 }
 
 const fn is_refusal(code: ErrorCode) -> bool {
@@ -308,7 +314,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
 
     let mut done: Vec<(&str, Result<(), ErrorCode>)> = Vec::new();
     let limit = 10;
-    let inode = diary;
+    let (inode, data) = (diary, data_of(&cluster, &home.join("diary")));
     for (what, read) in [
         ("look up a private name", lookup(directory, "diary")),
         (
@@ -559,15 +565,12 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         panic!("{own:?}")
     };
     it.storage(&StorageRequest::Present(vec![own]), &[]).unwrap();
-    it.read_blocks(shared, me).expect("a capability counts");
-    done.push(("read blocks", it.read_blocks(diary, me)));
-    done.push(("read them in a host's session", it.read_blocks(diary, host)));
-    done.push((
-        "read them in nobody's session",
-        it.read_blocks(diary, SessionId::SYSTEM),
-    ));
+    it.read_blocks(own.data, me).expect("a capability counts");
+    done.push(("read blocks", it.read_blocks(data, me)));
+    done.push(("read them in a host's session", it.read_blocks(data, host)));
+    done.push(("read them in nobody's session", it.read_blocks(data, SessionId::SYSTEM)));
     let forged = [
-        Capability { inode: diary, ..own },
+        Capability { data, ..own },
         Capability { session: host, ..own },
         Capability {
             write: !own.write,
@@ -575,7 +578,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         },
         Capability {
             tag: [0; 16],
-            inode: diary,
+            data,
             ..own
         },
     ];
@@ -586,7 +589,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         ));
     }
     let (chain, epoch, session) = (ChainId(1), Epoch(1), me);
-    let chunk = ChunkId::new(diary, ChunkIndex(0));
+    let chunk = ChunkId::new(data, ChunkIndex(0));
     let overwrite = StorageRequest::Mutate(MutateRequest {
         chain,
         epoch,
@@ -606,7 +609,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
     let remove = |cut| StorageRequest::RemoveRange {
         chain,
         epoch,
-        inodes: vec![diary],
+        data_ids: vec![data],
         from,
         cut,
         session,
@@ -620,7 +623,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
             StorageRequest::FileEnd {
                 chain,
                 epoch,
-                inode,
+                data,
                 from,
             },
         ),
@@ -682,10 +685,11 @@ fn a_disabled_user_is_refused_everywhere_within_a_second() {
             panic!("{capability:?}")
         };
         it.storage(&StorageRequest::Present(vec![capability]), &[]).unwrap();
-        it.read_blocks(inode, it.session).expect("a capability counts");
+        it.read_blocks(capability.data, it.session)
+            .expect("a capability counts");
         let begun = Instant::now();
         let _ = cluster.admin(&["user", "disable", "alice"]).expect_ok("user disable");
-        let after = it.read_blocks(inode, it.session).unwrap_err();
+        let after = it.read_blocks(capability.data, it.session).unwrap_err();
         longest = longest.max(begun.elapsed());
         assert!(is_refusal(after) || after == ErrorCode::SessionExpired, "{after:?}");
         let again = it.meta(&MetaRequest::OpenSession { label: String::new() }).unwrap_err();
@@ -735,12 +739,13 @@ fn a_chunk_is_changed_only_through_its_own_chain() {
     let credentials = cluster.add_user("mallory", &[]);
     let it = Hostile::new(&cluster, &credentials);
     it.get_capability(inode);
+    let data = data_of(&cluster, &path);
     let known = RoutingVersion(0);
     let Ok(MetaResponse::Routing(Some(table))) = it.meta(&MetaRequest::Routing { known, wait_ms: 0 }) else {
         panic!("no routing table")
     };
     for index in [0, 1, 500].map(ChunkIndex) {
-        let chunk = ChunkId::new(inode, index);
+        let chunk = ChunkId::new(data, index);
         let right = layout::chain_of(&table, chunk).unwrap();
         for (&chain, info) in table.chains.iter().filter(|&(&chain, _)| chain != right) {
             let request = StorageRequest::Mutate(MutateRequest {

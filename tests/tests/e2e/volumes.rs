@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -92,4 +93,20 @@ fn a_volume_holds_what_it_may_and_no_more() {
     fs::remove_dir_all(&beside).unwrap();
     let list = cluster.admin(&["volume", "list"]).expect_ok("volume list").stdout;
     assert!(list.contains("no volumes"), "{list}");
+}
+
+#[test]
+fn a_file_of_a_removed_volume_is_restored_with_a_key_for_its_new_one() {
+    let mut cluster = DevCluster::up();
+    let volume = cluster.mount.join("volume");
+    let _ = dfs(["volume", "create", text(&volume), "--bytes", "20M"]).expect_ok("volume create");
+    let _ = dfs(["policy", "set", text(&volume), "--trash", "1h"]).expect_ok("policy set");
+    let (old, new) = (volume.join("f"), cluster.mount.join("back"));
+    fs::write(&old, "kept").unwrap();
+    let id = fs::metadata(&old).unwrap().ino().to_string();
+    fs::remove_dir_all(&volume).unwrap();
+    let restore = ["trash", "restore", text(&old), "--id", &id, "--to", text(&new)];
+    let _ = cluster.admin(&restore).expect_ok("trash restore");
+    fs::hard_link(&new, cluster.mount.join("link")).expect("it is in the volume of its directory");
+    assert_eq!(fs::read(cluster.mount_again().join("link")).unwrap(), b"kept");
 }

@@ -16,7 +16,7 @@ use std::fmt;
 
 use dfs_common::access::Reason;
 use dfs_common::wire::namespace::{AccessExplained, Attributes};
-use dfs_common::{AccessList, CutEpoch, ErrorCode, InodeId, Permissions, Rights, SessionId, User};
+use dfs_common::{AccessList, CutEpoch, DataId, ErrorCode, InodeId, Permissions, Rights, SessionId, User};
 
 use actor::{Actor, Scope};
 use refusal::{Lack, Refusal};
@@ -338,14 +338,14 @@ pub(crate) fn explain<R: Rows + ?Sized>(checker: &Checker<'_, R>, inode: InodeId
 pub(crate) fn data_rights<R: Rows + ?Sized>(
     checker: &Checker<'_, R>,
     inode: InodeId,
-) -> OpResult<((bool, bool), CutEpoch)> {
+) -> OpResult<((bool, bool), (DataId, CutEpoch))> {
     checker.reach(inode)?;
     let row = checker.inode(inode)?;
-    let Body::Regular { cut, .. } = row.body else {
+    let Body::Regular { data, cut, .. } = row.body else {
         return Err(crate::refusal::Refusal::NotRegular(inode).into());
     };
     match checker.data(inode, &row)? {
         (false, false) => Err(checker.denied("read or write", inode, Lack::Data)),
-        allowed => Ok((allowed, cut)),
+        allowed => Ok((allowed, (data, cut))),
     }
 }

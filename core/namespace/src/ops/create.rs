@@ -1,10 +1,11 @@
 //! Creates inodes: regular files, directories, symlinks and special files.
 
 use dfs_common::units::{LINK_MAX, SYMLINK_MAX_BYTES};
-use dfs_common::wire::namespace::{FileKind, NamespaceChange, NewMode, WrappedKey};
+use dfs_common::wire::namespace::{FileKind, NamespaceChange, NewKey, NewMode, WrappedKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, ValidName, VersionVector, VolumeId};
 
 use super::acl;
+use crate::data_ids;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow, SETGID};
@@ -17,13 +18,20 @@ const MODE_BITS: u32 = 0o7777;
 /// Longest wrapped key that is accepted. Keys of this version have 60 bytes.
 const KEY_MAX_BYTES: usize = 256;
 
+/// What a new inode contains. The body of a regular file depends on the inode's number.
+#[allow(clippy::large_enum_variant, reason = "it is used at once")]
+enum NewBody<'a> {
+    Regular(&'a NewKey),
+    Other(Body),
+}
+
 /// The inode with this name, whatever it is, or a new file.
 pub(crate) fn find_or_create<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     parent: InodeId,
     name: &ValidName,
     mode: NewMode,
-    key: &WrappedKey,
+    key: &NewKey,
 ) -> OpResult<NamespaceChange> {
     let directory = tx.directory(parent)?;
     let Some(found) = tx.find(parent, name)? else {
@@ -43,7 +51,7 @@ pub(crate) fn create<S: Rows + ?Sized>(
     parent: InodeId,
     name: &ValidName,
     mode: NewMode,
-    key: &WrappedKey,
+    key: &NewKey,
 ) -> OpResult<NamespaceChange> {
     let directory = tx.directory(parent)?;
     add_regular(tx, (parent, directory), name, mode, key)
@@ -54,10 +62,10 @@ fn add_regular<S: Rows + ?Sized>(
     (parent, directory): (InodeId, InodeRow),
     name: &ValidName,
     mode: NewMode,
-    key: &WrappedKey,
+    key: &NewKey,
 ) -> OpResult<NamespaceChange> {
     let slot = tx.vacancy(parent, name)?;
-    let body = regular(tx, key)?;
+    let body = NewBody::Regular(key);
     add(tx, (parent, directory, slot), name, mode, body)
 }
 
@@ -67,10 +75,10 @@ pub(crate) fn create_unnamed<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     parent: InodeId,
     mode: NewMode,
-    key: &WrappedKey,
+    key: &NewKey,
 ) -> OpResult<NamespaceChange> {
     let directory = tx.directory(parent)?;
-    let body = regular(tx, key)?;
+    let body = NewBody::Regular(key);
     let (inode, mut row) = new_row(tx, (parent, &directory), mode, body)?;
     row.nlink = 0;
     tx.counters.inodes -= 1;
@@ -100,11 +108,11 @@ pub(crate) fn mkdir<S: Rows + ?Sized>(
         mode: mode.mode | (directory.mode & SETGID),
         ..mode
     };
-    let body = Body::Directory {
+    let body = NewBody::Other(Body::Directory {
         parent,
         place: slot.0,
         entries: 0,
-    };
+    });
     add(tx, (parent, directory, slot), name, mode, body)
 }
 
@@ -113,7 +121,7 @@ pub(crate) fn mkdir<S: Rows + ?Sized>(
 pub(crate) struct Node<'a> {
     pub(crate) kind: FileKind,
     pub(crate) rdev: u32,
-    pub(crate) key: Option<&'a WrappedKey>,
+    pub(crate) key: Option<&'a NewKey>,
 }
 
 pub(crate) fn mknod<S: Rows + ?Sized>(
@@ -126,15 +134,15 @@ pub(crate) fn mknod<S: Rows + ?Sized>(
     let directory = tx.directory(parent)?;
     let slot = tx.vacancy(parent, name)?;
     let body = match (node.kind, node.key) {
-        (FileKind::Regular, Some(key)) => regular(tx, key)?,
-        (FileKind::BlockDevice | FileKind::CharDevice, _) => Body::Special {
+        (FileKind::Regular, Some(key)) => NewBody::Regular(key),
+        (FileKind::BlockDevice | FileKind::CharDevice, _) => NewBody::Other(Body::Special {
             kind: node.kind,
             rdev: node.rdev,
-        },
-        (FileKind::Fifo | FileKind::Socket, _) => Body::Special {
+        }),
+        (FileKind::Fifo | FileKind::Socket, _) => NewBody::Other(Body::Special {
             kind: node.kind,
             rdev: 0,
-        },
+        }),
         (FileKind::Regular, None) => {
             return Err(Refusal::NoKey.into());
         }
@@ -166,22 +174,38 @@ pub(crate) fn symlink<S: Rows + ?Sized>(
         (parent, directory, slot),
         name,
         0o777.into(),
-        Body::Symlink { target },
+        NewBody::Other(Body::Symlink { target }),
     )
 }
 
-/// The body of an empty regular file. `new_row` completes the layout when the file has a number.
-fn regular<S: Rows + ?Sized>(tx: &Transaction<'_, '_, S>, key: &WrappedKey) -> OpResult<Body> {
-    let Some(table) = tx.context.routing.default_table else {
-        return Err(Refusal::NoStorage.into());
-    };
+/// Checks that a file in `volume` may have this key, which is wrapped for `bound_to`.
+pub(super) fn check_key(key: &WrappedKey, bound_to: VolumeId, volume: VolumeId) -> OpResult<()> {
     if key.bytes.len() > KEY_MAX_BYTES {
         return Err(Refusal::KeyTooLong.into());
     }
+    if bound_to != volume {
+        return Err(Refusal::KeyOfOtherVolume(volume).into());
+    }
+    Ok(())
+}
+
+/// The body of an empty regular file.
+fn regular<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    inode: InodeId,
+    volume: VolumeId,
+    key: &NewKey,
+) -> OpResult<Body> {
+    let Some(table) = tx.context.routing.default_table else {
+        return Err(Refusal::NoStorage.into());
+    };
+    check_key(&key.wrapped, key.volume, volume)?;
+    let data = data_ids::assign(tx, key.data, inode)?;
     Ok(Body::Regular {
         length_bytes: 0,
-        layout: Layout::new(table, 0),
-        key: key.clone(),
+        data,
+        layout: Layout::of(table, data),
+        key: key.wrapped.clone(),
         versions: VersionVector::default(),
         cut: CutEpoch::NONE,
         cuts: LastCuts::default(),
@@ -196,7 +220,7 @@ fn add<S: Rows + ?Sized>(
     (parent, mut directory, slot): (InodeId, InodeRow, Slot),
     name: &ValidName,
     mode: NewMode,
-    body: Body,
+    body: NewBody<'_>,
 ) -> OpResult<NamespaceChange> {
     let (inode, row) = new_row(tx, (parent, &directory), mode, body)?;
     tx.count_entries(&mut directory, 1)?;
@@ -216,14 +240,14 @@ fn new_row<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     (parent, directory): (InodeId, &InodeRow),
     mode: NewMode,
-    mut body: Body,
+    body: NewBody<'_>,
 ) -> OpResult<(InodeId, InodeRow)> {
     let (now, caller) = (tx.now(), tx.caller());
     let (inode, hold) = tx.new_inode()?;
-    if let Body::Regular { layout, .. } = &mut body {
-        // The file's own number determines how its chunks are spread over the chains.
-        *layout = Layout::of(layout.table, inode);
-    }
+    let body = match body {
+        NewBody::Regular(key) => regular(tx, inode, directory.volume, key)?,
+        NewBody::Other(body) => body,
+    };
     let gid = if directory.mode & SETGID != 0 {
         directory.gid
     } else {

@@ -102,6 +102,6 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
         NamespaceOp::Lock { inode, lock, .. } => lock::lock(tx, *inode, lock),
         NamespaceOp::Unlock { inode, owner, range } => lock::unlock(tx, *inode, *owner, *range),
         NamespaceOp::ReturnLocks { inode, locks } => lock::return_locks(tx, *inode, locks),
-        NamespaceOp::Restore { id, parent, name } => trash::restore(tx, *id, *parent, name),
+        NamespaceOp::Restore { id, parent, name, key } => trash::restore(tx, *id, *parent, name, key.as_ref()),
     }
 }

@@ -4,9 +4,10 @@
 //! Invariant: an inode is in the trash, or an orphan, or has a name.
 
 use dfs_common::trash::TrashId;
-use dfs_common::wire::namespace::NamespaceChange;
-use dfs_common::{InodeId, Timestamp, ValidName};
+use dfs_common::wire::namespace::{NamespaceChange, WrappedKey};
+use dfs_common::{InodeId, Timestamp, ValidName, VolumeId};
 
+use super::create::check_key;
 use super::rename::check_room;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
@@ -23,6 +24,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
     id: TrashId,
     parent: InodeId,
     name: &ValidName,
+    rewrapped: Option<&(VolumeId, WrappedKey)>,
 ) -> OpResult<NamespaceChange> {
     if tx.caller().uid != 0 {
         return Err(Refusal::OnlyRootRestores.into());
@@ -45,6 +47,14 @@ pub(crate) fn restore<S: Rows + ?Sized>(
         // Its length may have to be found first.
         row = get_inode(tx.rows, tx.session(), inode)?.ok_or_else(gone)?;
         tx.counters.inodes += 1;
+        if row.volume != directory.volume
+            && let Body::Regular { key, .. } = &mut row.body
+        {
+            let (bound_to, wrapped) = rewrapped.ok_or(Refusal::KeyOfOtherVolume(directory.volume))?;
+            check_key(wrapped, *bound_to, directory.volume)?;
+            key.clone_from(wrapped);
+            row.volume = directory.volume;
+        }
     } else {
         inode = tx.new_inode()?.0;
         copy_xattrs(tx, id.inode, inode)?;

@@ -53,6 +53,7 @@ impl<S: Store> Applier<'_, S> {
             user: UserId::of(client),
             token,
             client,
+            purged_data: 0,
         };
         self.rows.put(keys::session(session), store::encode(&row)?);
         self.counters.next_session = session.next();

@@ -161,6 +161,7 @@ impl<S: Store> Applier<'_, S> {
             }),
             user: actor.as_ref(),
             session: request.session,
+            purged_data: session.purged_data,
             routing: &self.routing,
         };
         let done = change::change(&mut self.rows, &mut self.counters, self.hasher, context, &request.op);

@@ -1,12 +1,13 @@
-//! Lists conflicts, and finds the paths of inodes.
+//! Lists conflicts, and finds the paths and the data of inodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dfs_common::InodeId;
 use dfs_common::conflict::{Conflict, ConflictEntry, ConflictId};
+use dfs_common::{DataId, InodeId};
 
 use super::machine::State;
 use super::rows::PAGE_ROWS;
+use crate::data_ids;
 use crate::rows::{Body, DentryRow, InodeRow};
 use crate::store::keys::{self, Slot};
 use crate::store::{self, Row, Store, StoreError};
@@ -54,14 +55,32 @@ impl<S: Store> State<S> {
         }
         let mut names = BTreeMap::new();
         if paths == Paths::Searched && !found.is_empty() {
-            let files = found.iter().map(|conflict| conflict.divergence.chunk.inode);
+            let files = found.iter().map(|conflict| conflict.inode);
             names = self.paths(&files.collect())?;
         }
         let entries = found.into_iter().map(|conflict| ConflictEntry {
-            path: names.get(&conflict.divergence.chunk.inode).cloned(),
+            path: names.get(&conflict.inode).cloned(),
             conflict,
         });
         Ok((entries.collect(), end))
+    }
+
+    /// For each data id, the inode that points to it.
+    pub fn data_owners(&self, data: &[DataId]) -> Result<Vec<Option<InodeId>>, StoreError> {
+        let owner = |&data| {
+            let _cache = self.cache.read();
+            data_ids::owner(&self.store, data)
+        };
+        data.iter().map(owner).collect()
+    }
+
+    /// The data ids of those inodes that are regular files.
+    pub fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>, StoreError> {
+        let data = |&inode| {
+            let _cache = self.cache.read();
+            data_ids::of_inode(&self.store, inode).transpose()
+        };
+        inodes.iter().filter_map(data).collect()
     }
 
     /// Reads one page of rows, so that commits wait for one page at most.

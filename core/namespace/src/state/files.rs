@@ -5,11 +5,12 @@ use dfs_common::conflict::{ConflictId, Divergence, Settlement};
 use dfs_common::{ChunkId, Hold, InodeId, StorageId, Timestamp, TrashId};
 
 use super::applier::Applier;
+use super::rows::SessionRow;
 use crate::command::Outcome;
 use crate::obstacle::Growing;
-use crate::store::{Rows, Store, StoreError, keys};
+use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::forget_orphan;
-use crate::{conflicts, ops};
+use crate::{conflicts, data_ids, ops};
 
 impl<S: Store> Applier<'_, S> {
     pub(super) fn hold_existing(
@@ -37,10 +38,26 @@ impl<S: Store> Applier<'_, S> {
                 continue;
             }
             conflicts::forget(&mut self.rows, &mut self.counters, inode, now)?;
+            self.retire_data(inode)?;
             forget_orphan(&mut self.rows, inode)?;
             self.counters.orphans -= 1;
         }
         Ok(Outcome::Done)
+    }
+
+    /// Forgets who owns the data of a purged file. Its id must never be assigned again.
+    fn retire_data(&mut self, inode: InodeId) -> Result<(), StoreError> {
+        let data = data_ids::of_inode(&self.rows, inode)?;
+        let Some(data) = data.filter(|&data| data_ids::has_owner_row(data, inode)) else {
+            return Ok(());
+        };
+        self.rows.delete(keys::data_owner(data));
+        let key = keys::session(data.origin);
+        if let Some(mut session) = store::get::<SessionRow, _>(&self.rows, &key)? {
+            session.purged_data = session.purged_data.max(data.number);
+            self.rows.put(key, store::encode(&session)?);
+        }
+        Ok(())
     }
 
     pub(super) fn diverged(&mut self, divergence: &Divergence, now: Timestamp) -> Result<Outcome, StoreError> {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// Version of all keys and values. A store with another version is not read, but rebuilt from the
 /// log.
-pub const FORMAT_VERSION: u32 = 11;
+pub const FORMAT_VERSION: u32 = 12;
 
 /// Rows in one page. If each has a few hundred bytes, a page is read in about a millisecond.
 pub const PAGE_ROWS: usize = 1_000;
@@ -31,6 +31,8 @@ pub(super) struct SessionRow {
     pub token: Option<TokenId>,
     /// The name in the certificate.
     pub client: NodeName,
+    /// The highest of its own data numbers whose file was purged. It may use only higher ones.
+    pub purged_data: u64,
 }
 
 /// What is known about the audit trail besides its segments.

@@ -3,6 +3,7 @@
 mod access;
 mod audit;
 mod conflicts;
+mod data_ids;
 mod health;
 mod holds;
 mod locks;

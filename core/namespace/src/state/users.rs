@@ -167,9 +167,9 @@ impl<S: Store> State<S> {
         let (rows, counters) = (&self.store, &cache.counters);
         answer_or_obstacle((|| {
             let (id, user) = user_of(rows, counters, session)?.ok_or(Refusal::Host)?;
-            let (allowed, cut) = data_rights(&Checker::new(rows, self.hasher.as_ref(), session, &user), inode)?;
+            let (allowed, data) = data_rights(&Checker::new(rows, self.hasher.as_ref(), session, &user), inode)?;
             let key = access_key(rows, counters)?.ok_or(Refusal::Host)?;
-            Ok(key.grant(id, session, (inode, cut), allowed))
+            Ok(key.grant(id, session, data, allowed))
         })())
     }
 

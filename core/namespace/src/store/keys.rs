@@ -13,6 +13,7 @@
 //! | `m` 0x10 | present findings and muted codes |
 //! | `f` number(8) | an event: a finding was raised or cleared |
 //! | `i` inode(8) | the inode |
+//! | `b` origin(8) number(8) | the inode that points to this data id, unless it is numbered alike |
 //! | `d` directory(8) slot(8) | inode and name of one entry; see [`Slot`] |
 //! | `x` inode(8) hash(16) | name and value of an extended attribute; hash is that of the name |
 //! | `o` inode(8) | an unlinked regular file: when it lost its last name |
@@ -36,7 +37,7 @@
 //! No key contains a name or data, since keys are on the disk in plaintext.
 
 use dfs_common::conflict::ConflictId;
-use dfs_common::{InodeId, SequenceNumber, SessionId, Timestamp, TokenId, TrashId, UserId, VolumeId};
+use dfs_common::{DataId, InodeId, SequenceNumber, SessionId, Timestamp, TokenId, TrashId, UserId, VolumeId};
 
 pub const FORMAT: [u8; 2] = [b'm', 0];
 pub const POSITION: [u8; 2] = [b'm', 1];
@@ -94,6 +95,10 @@ pub fn health_event(number: u64) -> Vec<u8> {
 
 pub fn inode(inode: InodeId) -> Vec<u8> {
     key(b'i', inode.0)
+}
+
+pub fn data_owner(data: DataId) -> Vec<u8> {
+    pair(b'b', data.origin.0, data.number)
 }
 
 pub fn dentry(directory: InodeId, slot: Slot) -> Vec<u8> {

@@ -294,6 +294,7 @@ fn after_a_hold_is_lost_everything_is_told_again_unless_the_file_was_cut() {
     assert_eq!(lost.commit(Lengths::Committed).unwrap().0.extend_to_bytes, Some(200));
     // Everything was promised, and others have cut the file since.
     fresh.file = Some(dfs_common::wire::namespace::FileAttributes {
+        data: dfs_common::DataId::default(),
         layout: Layout::new(ChainTableId(1), 0),
         key: dfs_common::wire::namespace::WrappedKey {
             kek_version: 1,

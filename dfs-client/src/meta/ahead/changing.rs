@@ -59,7 +59,14 @@ impl Ahead {
             table: session.routing.current().default_table,
             opens: &opens,
         };
-        match inner.held.change(setting, caller, op) {
+        let mut op = op.clone();
+        if let Some((_, key)) = op.new_key() {
+            match session.keys.for_reserved(setting.session, inner.held.next_number()) {
+                Ok(made) => *key = made,
+                Err(error) => return Attempt::Done(Err(error)),
+            }
+        }
+        match inner.held.change(setting, caller, &op) {
             Outcome::NotHere => Attempt::NotHere,
             Outcome::Refused(code) => Attempt::Done(Err(code.into())),
             Outcome::NoNumbers => {
@@ -77,12 +84,12 @@ impl Ahead {
                 if let Some(hold) = inner.held.epoch() {
                     inner.queued += 1;
                     let number = inner.queued;
-                    inner.last_changes.note(number, op, &foreseen);
-                    let is_existing = foreseen.concerned(op).any(|inode| inner.held.is_existing(inode));
+                    inner.last_changes.note(number, &op, &foreseen);
+                    let is_existing = foreseen.concerned(&op).any(|inode| inner.held.is_existing(inode));
                     inner.changes_of_existing += u64::from(is_existing);
                     inner.queue.push_back(Entry {
                         caller,
-                        op: op.clone(),
+                        op,
                         foreseen: *foreseen,
                         session: setting.session,
                         hold,

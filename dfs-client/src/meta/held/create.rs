@@ -2,7 +2,7 @@
 
 use dfs_common::units::{LINK_MAX, SYMLINK_MAX_BYTES};
 use dfs_common::wire::meta::Shown;
-use dfs_common::wire::namespace::{Attributes, Caller, FileAttributes, FileKind, NamespaceChange, WrappedKey};
+use dfs_common::wire::namespace::{Attributes, Caller, FileAttributes, FileKind, NamespaceChange, NewKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, VersionVector};
 
 use super::names::count_entries;
@@ -23,7 +23,7 @@ impl Held {
         setting: Setting<'_>,
         caller: Caller,
         place: Place<'_>,
-        (mode, if_exists, key): (u32, IfExists, &WrappedKey),
+        (mode, if_exists, key): (u32, IfExists, &NewKey),
     ) -> Made {
         let table = setting.table.ok_or(Outcome::NotHere)?;
         if self.inodes.contains_key(&place.0)
@@ -37,9 +37,11 @@ impl Held {
             length_bytes: 0,
         };
         self.create(setting, caller, place, new, |inode| {
+            let data = key.data.id(setting.session, inode);
             Some(FileAttributes {
-                layout: Layout::of(table, inode),
-                key: key.clone(),
+                data,
+                layout: Layout::of(table, data),
+                key: key.wrapped.clone(),
                 versions: VersionVector::default(),
                 cut: CutEpoch::NONE,
                 cuts: LastCuts::default(),

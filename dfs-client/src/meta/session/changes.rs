@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Shown};
-use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp};
+use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::{ErrorCode, Hold, HoldEpoch, Result, SessionId};
 use dfs_lease::Changed;
 use dfs_net::BoxFuture;
@@ -24,10 +24,33 @@ const REPORT_WAITS: Duration = Duration::from_secs(10);
 /// the one that it replaces.
 const HOLDS_FOR_ONE: u32 = 5;
 
+/// How often a create is repeated with another key. One repetition is needed if the volume of the
+/// directory was not known, and one if a later file was purged while the request was under way.
+const KEY_RETRIES: u32 = 4;
+
 impl Session {
     /// Makes one change, exactly once. If it is about a held inode, it is answered before the group
     /// is told; see [`Session::settled`].
-    pub(crate) async fn change(&self, caller: Caller, op: NamespaceOp, deadline: Instant) -> Result<NamespaceChange> {
+    ///
+    /// Callers leave the key of a new file empty. It is made when the file's data id is known.
+    pub(crate) async fn change(
+        &self,
+        caller: Caller,
+        mut op: NamespaceOp,
+        deadline: Instant,
+    ) -> Result<NamespaceChange> {
+        if let Some((inode, _)) = op.new_key() {
+            for _ in 0..KEY_RETRIES {
+                match self.change_within(None, caller, op.clone(), deadline).await {
+                    Err(error) if error.code == ErrorCode::KeyMisbound => {}
+                    outcome => return outcome,
+                }
+                let directory = self.ask(NamespaceRead::GetAttributes { inode }, deadline).await?;
+                if let NamespaceAnswer::Attributes(attributes) = directory {
+                    self.keys.note_volume(&attributes);
+                }
+            }
+        }
         self.change_within(None, caller, op, deadline).await
     }
 
@@ -151,7 +174,7 @@ impl Session {
         &self,
         within: Option<Hold>,
         caller: Caller,
-        op: NamespaceOp,
+        mut op: NamespaceOp,
         mut leaving: Leaving<'_>,
         deadline: Instant,
     ) -> Result<NamespaceChange> {
@@ -160,6 +183,9 @@ impl Session {
             let session = turn.life.id;
             if within.is_some_and(|hold| hold.session != session) {
                 return Err(Reason::HoldOver(describe(&op)).into());
+            }
+            if let Some((directory, key)) = op.new_key() {
+                *key = self.keys.for_unnumbered(session, directory)?;
             }
             let sending = self.ahead.sending(&op);
             let epoch = sending.as_ref().map(|sending| sending.epoch);

@@ -374,7 +374,7 @@ impl World {
         }
         let at = Timestamp::default();
         entry.conflict.state = ConflictState::Settled { at, how, by };
-        self.chunks.retain(|chunk, _| chunk.inode != id.keeper());
+        self.chunks.retain(|chunk, _| chunk.data != id.keeper());
         MetaResponse::Administered
     }
 
@@ -427,18 +427,16 @@ impl World {
                 Ok((StorageResponse::Synced, Vec::new()))
             }
             // All chains share one copy, so each answers for all.
-            StorageRequest::FileEnd { inode, from, .. } => {
+            StorageRequest::FileEnd { data, from, .. } => {
                 let ends = self.chunks.iter().filter_map(|(id, chunk)| {
                     let (&last, block) = chunk.blocks.last_key_value()?;
                     let end = last * BLOCK as u32 + block.data.len() as u32;
-                    (id.inode == inode && id.index >= from).then_some((id.index, end))
+                    (id.data == data && id.index >= from).then_some((id.index, end))
                 });
                 Ok((StorageResponse::FileEnd(ends.max()), Vec::new()))
             }
-            StorageRequest::FileRuns {
-                inode, from, wanted, ..
-            } => {
-                let mut all: Vec<_> = self.chunks.iter().filter(|(id, _)| id.inode == inode).collect();
+            StorageRequest::FileRuns { data, from, wanted, .. } => {
+                let mut all: Vec<_> = self.chunks.iter().filter(|(id, _)| id.data == data).collect();
                 all.sort_by_key(|(id, _)| id.index);
                 let blocks = all.iter().flat_map(|(id, chunk)| {
                     let blocks = chunk.blocks.keys().map(|&block| (id.index, BlockIndex(block)));
@@ -457,10 +455,10 @@ impl World {
                 }
                 Ok((StorageResponse::FileRuns(found), Vec::new()))
             }
-            StorageRequest::RemoveRange { inodes, from, .. } => {
+            StorageRequest::RemoveRange { data_ids, from, .. } => {
                 let before = self.chunks.len();
                 self.chunks
-                    .retain(|chunk, _| !inodes.contains(&chunk.inode) || chunk.index < from);
+                    .retain(|chunk, _| !data_ids.contains(&chunk.data) || chunk.index < from);
                 let chunks = (before - self.chunks.len()) as u64;
                 Ok((StorageResponse::RangeRemoved { chunks }, Vec::new()))
             }
@@ -561,7 +559,7 @@ impl World {
                 assert!(change.answered_below <= change.sequence);
                 let key = (change.session, change.sequence.0);
                 let known = self.answers.get(&key).cloned();
-                let outcome = known.unwrap_or_else(|| self.change(change.op));
+                let outcome = known.unwrap_or_else(|| self.change(change.session, change.op));
                 self.answers.insert(key, outcome.clone());
                 MetaResponse::Change(ChangeAnswer {
                     outcome,
@@ -603,7 +601,7 @@ impl World {
         }
     }
 
-    fn change(&mut self, op: NamespaceOp) -> Result<NamespaceChange> {
+    fn change(&mut self, session: SessionId, op: NamespaceOp) -> Result<NamespaceChange> {
         match op {
             NamespaceOp::Create {
                 parent,
@@ -623,13 +621,17 @@ impl World {
                         held: false,
                     });
                 }
+                if key.volume != self.inodes.get(&parent).map(|it| it.volume).unwrap_or_default() {
+                    return Err(ErrorCode::KeyMisbound.into());
+                }
                 let inode = InodeId(self.next_inode);
                 self.next_inode += 1;
+                let data = key.data.id(session, inode);
                 let zero = Timestamp::default();
                 let layout = Layout {
                     chunk_size_bytes: CHUNK_SIZE,
                     table: ChainTableId(1),
-                    seed: inode.0 as u32,
+                    seed: data.spread(),
                 };
                 let attributes = Attributes {
                     inode,
@@ -646,8 +648,9 @@ impl World {
                     crtime: zero,
                     change: 1,
                     file: Some(FileAttributes {
+                        data,
                         layout,
-                        key,
+                        key: key.wrapped,
                         versions: VersionVector::default(),
                         cut: CutEpoch::NONE,
                         cuts: LastCuts::default(),
@@ -655,7 +658,7 @@ impl World {
                     }),
                     policy: Policy::default(),
                     has_xattrs: false,
-                    volume: dfs_common::VolumeId::DEFAULT,
+                    volume: key.volume,
                     rights: None,
                 };
                 self.inodes.insert(inode, attributes.clone());

@@ -338,11 +338,12 @@ impl Cluster {
         }
         if !purgeable.is_empty() && self.is_whole() {
             self.log(|| format!("purged: {purgeable:?}"));
+            let data_ids = self.state.data_of(&purgeable).unwrap();
             {
                 let mut inner = self.inner();
                 for (id, data) in &mut inner.chains {
                     let epoch = table.chains[id].epoch;
-                    data.remove_range(epoch, &purgeable, dfs_common::ChunkIndex(0), dfs_common::CutEpoch::GONE);
+                    data.remove_range(epoch, &data_ids, dfs_common::ChunkIndex(0), dfs_common::CutEpoch::GONE);
                 }
             }
             self.submit(CommandKind::Purged { inodes: purgeable });
@@ -418,38 +419,38 @@ impl Cluster {
             StorageRequest::RemoveRange {
                 chain,
                 epoch,
-                inodes,
+                data_ids,
                 from,
                 cut,
                 session,
             } => {
                 let info = self.admit(node, chain, epoch, session, Some(Level::One))?;
                 self.wake(&info);
-                let chunks = self.data(chain, |data| Ok(data.remove_range(epoch, &inodes, from, cut)))?;
+                let chunks = self.data(chain, |data| Ok(data.remove_range(epoch, &data_ids, from, cut)))?;
                 self.log(|| {
-                    format!("   {session} cut {cut} chain {chain} {inodes:?} from {from}: {chunks} chunks removed")
+                    format!("   {session} cut {cut} chain {chain} {data_ids:?} from {from}: {chunks} chunks removed")
                 });
                 (StorageResponse::RangeRemoved { chunks }, Bytes::new())
             }
             StorageRequest::FileEnd {
                 chain,
                 epoch,
-                inode,
+                data: id,
                 from,
             } => {
                 self.admit(node, chain, epoch, SessionId::SYSTEM, Some(Level::One))?;
-                let end = self.data(chain, |data| Ok(data.file_end(inode, from)))?;
+                let end = self.data(chain, |data| Ok(data.file_end(id, from)))?;
                 (StorageResponse::FileEnd(end), Bytes::new())
             }
             StorageRequest::FileRuns {
                 chain,
                 epoch,
-                inode,
+                data: id,
                 from,
                 wanted,
             } => {
                 self.admit(node, chain, epoch, SessionId::SYSTEM, Some(Level::One))?;
-                let runs = self.data(chain, |data| Ok(data.file_runs(inode, from, wanted)))?;
+                let runs = self.data(chain, |data| Ok(data.file_runs(id, from, wanted)))?;
                 (StorageResponse::FileRuns(runs), Bytes::new())
             }
             other => panic!("no mount asks for {other:?}"),

@@ -302,7 +302,7 @@ impl Cluster {
         }
         let mut length_bytes = growing.length_bytes;
         for data in self.inner().chains.values() {
-            if let Some((chunk, end)) = data.file_end(growing.inode, from) {
+            if let Some((chunk, end)) = data.file_end(growing.data, from) {
                 length_bytes = length_bytes.max(growing.layout.chunk_start(chunk) + u64::from(end));
             }
         }

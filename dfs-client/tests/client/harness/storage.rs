@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dfs_common::wire::storage::{BlockRun, FileRun, FileRuns, MutateRequest, Mutation, RunsWanted};
 use dfs_common::{
-    BlockIndex, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Epoch, Error, ErrorCode, InodeId, RequestId, Result,
+    BlockIndex, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, Error, ErrorCode, RequestId, Result,
 };
 
 const SEAL: usize = dfs_common::units::SEAL_SIZE_BYTES;
@@ -58,7 +58,7 @@ pub struct ChainData {
     pub losses: u64,
 }
 
-/// Whether reads of removed inodes fail, or return holes as old storage nodes do.
+/// Whether reads of removed data ids fail, or return holes as old storage nodes do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tombstones {
     Fail,
@@ -168,10 +168,10 @@ impl ChainData {
     }
 
     /// Empties the chunks at or after `from`, except those that have seen a later truncation.
-    pub fn remove_range(&mut self, epoch: Epoch, inodes: &[InodeId], from: ChunkIndex, cut: CutEpoch) -> u64 {
+    pub fn remove_range(&mut self, epoch: Epoch, data_ids: &[DataId], from: ChunkIndex, cut: CutEpoch) -> u64 {
         let mut removed = 0;
-        for &inode in inodes {
-            let all = ChunkId::new(inode, from)..=ChunkId::new(inode, ChunkIndex(u32::MAX));
+        for &data in data_ids {
+            let all = ChunkId::new(data, from)..=ChunkId::new(data, ChunkIndex(u32::MAX));
             for (&id, chunk) in self.chunks.range_mut(all) {
                 if chunk.cut > cut || chunk.version.is_none() {
                     continue;
@@ -225,9 +225,9 @@ impl ChainData {
     }
 
     /// The blocks of a file from a position on, as many as are `wanted`.
-    pub fn file_runs(&self, inode: InodeId, from: (ChunkIndex, BlockIndex), wanted: RunsWanted) -> FileRuns {
+    pub fn file_runs(&self, data: DataId, from: (ChunkIndex, BlockIndex), wanted: RunsWanted) -> FileRuns {
         let mut found = FileRuns::default();
-        let all = ChunkId::new(inode, from.0)..=ChunkId::new(inode, ChunkIndex(u32::MAX));
+        let all = ChunkId::new(data, from.0)..=ChunkId::new(data, ChunkIndex(u32::MAX));
         for (id, chunk) in self.chunks.range(all) {
             let least = if id.index == from.0 { from.1.0 } else { 0 };
             for &block in chunk.blocks.range(least..).map(|(block, _)| block) {
@@ -244,9 +244,9 @@ impl ChainData {
         found
     }
 
-    /// The last chunk of the inode that has data, and where the data ends in that chunk, in bytes.
-    pub fn file_end(&self, inode: InodeId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
-        let all = ChunkId::new(inode, from)..=ChunkId::new(inode, ChunkIndex(u32::MAX));
+    /// The last chunk of the file that has data, and where the data ends in that chunk, in bytes.
+    pub fn file_end(&self, data: DataId, from: ChunkIndex) -> Option<(ChunkIndex, u32)> {
+        let all = ChunkId::new(data, from)..=ChunkId::new(data, ChunkIndex(u32::MAX));
         self.chunks.range(all).rev().find_map(|(id, chunk)| {
             let (&last, block) = chunk.blocks.last_key_value()?;
             Some((id.index, last * BLOCK as u32 + block.data.len() as u32))

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{ChainId, ChunkIndex, CutEpoch, Error, ErrorCode, InodeId, Result, RetryClass, SessionId};
+use dfs_common::{ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, Result, RetryClass, SessionId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -57,20 +57,20 @@ pub(in crate::service) struct Purge;
 
 /// Batches of purged files, the oldest first.
 #[derive(Debug, Default)]
-struct Purged(VecDeque<(Instant, Vec<InodeId>)>);
+struct Purged(VecDeque<(Instant, Vec<DataId>)>);
 
 impl Purged {
-    fn note(&mut self, now: Instant, inodes: &[InodeId]) {
+    fn note(&mut self, now: Instant, data_ids: &[DataId]) {
         if self.0.len() >= AGAIN_MAX {
             self.0.pop_front();
         }
-        self.0.push_back((now, inodes.to_vec()));
+        self.0.push_back((now, data_ids.to_vec()));
     }
 
     /// The oldest batch, if its time has come.
-    fn due(&self, now: Instant) -> Option<&[InodeId]> {
-        let (purged, inodes) = self.0.front()?;
-        (now.duration_since(*purged) >= AGAIN_AFTER).then_some(inodes)
+    fn due(&self, now: Instant) -> Option<&[DataId]> {
+        let (purged, data_ids) = self.0.front()?;
+        (now.duration_since(*purged) >= AGAIN_AFTER).then_some(data_ids)
     }
 }
 
@@ -102,19 +102,21 @@ async fn once(shared: &Arc<Shared>, purged: &mut Purged) -> Result<()> {
     // An empty list is sent too, so that the owner forgets earlier orphans.
     let ready = shared.ask(|reply| Ask::Purgeable(orphans, reply)).await?;
     for inodes in ready.chunks(BATCH_MAX) {
-        remove_everywhere(shared, inodes).await?;
+        let files = inodes.to_vec();
+        let data_ids = shared.blocking(move |state| state.data_of(&files)).await?;
+        remove_everywhere(shared, &data_ids).await?;
         debug!(inodes = inodes.len(), "unlinked files are purged");
         let command = CommandKind::Purged {
             inodes: inodes.to_vec(),
         };
         shared.propose(command, PROPOSE_DEADLINE).await?;
         if shared.state.has_users() {
-            purged.note(Instant::now(), inodes);
+            purged.note(Instant::now(), &data_ids);
         }
     }
     // One batch a round, because new orphans take up more space.
-    if let Some(inodes) = purged.due(Instant::now()) {
-        remove_everywhere(shared, inodes).await?;
+    if let Some(data_ids) = purged.due(Instant::now()) {
+        remove_everywhere(shared, data_ids).await?;
         purged.0.pop_front();
     }
     Ok(())
@@ -122,7 +124,7 @@ async fn once(shared: &Arc<Shared>, purged: &mut Purged) -> Result<()> {
 
 /// Removes the chunks on every chain of every table: a file's chunks may be on any chain of its
 /// table.
-async fn remove_everywhere(shared: &Arc<Shared>, inodes: &[InodeId]) -> Result<()> {
+async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[DataId]) -> Result<()> {
     let chains: BTreeSet<ChainId> = {
         let routing = shared.routing.borrow();
         routing
@@ -137,8 +139,8 @@ async fn remove_everywhere(shared: &Arc<Shared>, inodes: &[InodeId]) -> Result<(
         while calls.len() < CHAINS_AT_A_TIME
             && let Some(chain) = chains.next()
         {
-            let (shared, inodes) = (Arc::clone(shared), inodes.to_vec());
-            calls.spawn(async move { remove_on(&shared, chain, inodes).await });
+            let (shared, data_ids) = (Arc::clone(shared), data_ids.to_vec());
+            calls.spawn(async move { remove_on(&shared, chain, data_ids).await });
         }
         match calls.join_next().await {
             None => return Ok(()),
@@ -150,7 +152,7 @@ async fn remove_everywhere(shared: &Arc<Shared>, inodes: &[InodeId]) -> Result<(
     }
 }
 
-async fn remove_on(shared: &Shared, chain: ChainId, inodes: Vec<InodeId>) -> Result<()> {
+async fn remove_on(shared: &Shared, chain: ChainId, data_ids: Vec<DataId>) -> Result<()> {
     let mut routing = shared.routing.clone();
     let mut last: Error = RequestError::NoMember(chain).into();
     for attempt in 0..ATTEMPTS {
@@ -167,7 +169,7 @@ async fn remove_on(shared: &Shared, chain: ChainId, inodes: Vec<InodeId>) -> Res
         let request = StorageRequest::RemoveRange {
             chain,
             epoch: info.epoch,
-            inodes: inodes.clone(),
+            data_ids: data_ids.clone(),
             from: ChunkIndex(0),
             cut: CutEpoch::GONE,
             session: SessionId::SYSTEM,
@@ -196,14 +198,14 @@ mod tests {
     fn purged_files_are_removed_once_more_when_their_capabilities_have_ended() {
         let start = Instant::now();
         let mut purged = Purged::default();
-        purged.note(start, &[InodeId(7)]);
-        purged.note(start + EVERY, &[InodeId(8)]);
+        purged.note(start, &[DataId::numbered(7)]);
+        purged.note(start + EVERY, &[DataId::numbered(8)]);
         assert_eq!(purged.due(start + EVERY), None);
-        assert_eq!(purged.due(start + AGAIN_AFTER), Some(&[InodeId(7)][..]));
+        assert_eq!(purged.due(start + AGAIN_AFTER), Some(&[DataId::numbered(7)][..]));
         purged.0.pop_front();
         assert_eq!(purged.due(start + AGAIN_AFTER), None);
         for _ in 0..2 * AGAIN_MAX {
-            purged.note(start, &[InodeId(9)]);
+            purged.note(start, &[DataId::numbered(9)]);
         }
         assert_eq!(purged.0.len(), AGAIN_MAX);
     }

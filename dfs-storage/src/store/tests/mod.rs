@@ -15,7 +15,7 @@ use bytes::Bytes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::{BlockRun, ChunkMemory, Mutation, Origin, Remembered, RunsWanted};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, Epoch, HybridClock, InodeId, Level,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch, HybridClock, Level,
     RequestId, SequenceNumber, SessionId, StorageId, StoreId, Timestamp,
 };
 
@@ -39,7 +39,7 @@ fn open(disk: &SimDisk, segments: u64) -> (ChunkStore, RecoveryReport) {
 }
 
 fn chunk(n: u8) -> ChunkId {
-    ChunkId::new(InodeId(100 + u64::from(n) / 3), ChunkIndex(u32::from(n) % 3))
+    ChunkId::new(DataId::numbered(100 + u64::from(n) / 3), ChunkIndex(u32::from(n) % 3))
 }
 
 /// A chunk belongs to one chain.
@@ -324,7 +324,7 @@ fn contents(store: &ChunkStore) -> Model {
         assert_eq!(listed, store.version(id));
         let read = store.read(id, BlockIndex(0), 1000).unwrap();
         assert_eq!(read.version, listed);
-        assert!(store.chunks_of(chain(which), id.inode, id.index).contains(&id));
+        assert!(store.chunks_of(chain(which), id.data, id.index).contains(&id));
         assert_eq!(store.cut(id), store.memory(id).cut);
         let entry = Chunk {
             version: listed,
@@ -338,23 +338,23 @@ fn contents(store: &ChunkStore) -> Model {
     out
 }
 
-/// Checks that `file_runs` and `file_end` agree with the blocks of each inode, from each of its
+/// Checks that `file_runs` and `file_end` agree with the blocks of each data id, from each of its
 /// chunks on.
 fn check_file_ends(store: &ChunkStore, contents: &Model) {
     for which in 0..12 {
         let (id, chain_id) = (chunk(which), chain(which));
-        let of_inode = contents.iter().filter(|&(&other, _)| {
-            (chunk(other).inode, chain(other)) == (id.inode, chain_id) && chunk(other).index >= id.index
+        let of_data = contents.iter().filter(|&(&other, _)| {
+            (chunk(other).data, chain(other)) == (id.data, chain_id) && chunk(other).index >= id.index
         });
-        let mut blocks: Vec<_> = of_inode
+        let mut blocks: Vec<_> = of_data
             .clone()
             .flat_map(|(&other, entry)| entry.blocks.keys().map(move |&block| (chunk(other).index, block)))
             .collect();
         blocks.sort_unstable();
         for from in [0, 3] {
             let place = (id.index, BlockIndex(from));
-            let found = store.file_runs(chain_id, id.inode, place, RunsWanted::First);
-            let counted = store.file_runs(chain_id, id.inode, place, RunsWanted::Count);
+            let found = store.file_runs(chain_id, id.data, place, RunsWanted::First);
+            let counted = store.file_runs(chain_id, id.data, place, RunsWanted::Count);
             let each = found
                 .runs
                 .iter()
@@ -372,10 +372,10 @@ fn check_file_ends(store: &ChunkStore, contents: &Model) {
                 "{id}"
             );
         }
-        let ends = of_inode.filter_map(|(&other, entry)| {
+        let ends = of_data.filter_map(|(&other, entry)| {
             let (block, (_, length)) = entry.blocks.last_key_value()?;
             Some((chunk(other).index, block * BLOCK_SIZE_BYTES as u32 + length))
         });
-        assert_eq!(store.file_end(chain_id, id.inode, id.index), ends.max(), "{id}");
+        assert_eq!(store.file_end(chain_id, id.data, id.index), ends.max(), "{id}");
     }
 }

@@ -2,16 +2,16 @@
 
 use dfs_common::conflict::{ConflictEntry, ConflictId, ConflictState, Divergence, MAX_SETTLED, Settlement, Verdict};
 use dfs_common::policy::{ConflictPolicy, PolicyChange};
-use dfs_common::wire::namespace::NamespaceOp;
+use dfs_common::wire::namespace::{NamespaceOp, NewData, NewKey};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, Epoch, Error, ErrorCode, HybridClock, InodeId,
-    StorageId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, DataId, Epoch, Error, ErrorCode, HybridClock,
+    InodeId, StorageId,
 };
 
 use super::TOP;
 use crate::command::{CommandKind, Outcome};
 use crate::state::Paths;
-use crate::testing::{Bench, name};
+use crate::testing::{Bench, key, name};
 
 fn divergence(inode: InodeId, counter: u64, blocks: &[(u32, u32)]) -> Divergence {
     let version = |epoch, counter| ChunkVersion {
@@ -22,7 +22,7 @@ fn divergence(inode: InodeId, counter: u64, blocks: &[(u32, u32)]) -> Divergence
         node: StorageId(1),
         chain: ChainId(1),
         chunk: ChunkId {
-            inode,
+            data: DataId::numbered(inode.0),
             index: ChunkIndex(0),
         },
         theirs: ChunkVector::new(&[], version(1, counter)),
@@ -46,7 +46,7 @@ impl Bench {
 
     fn reconciled(&mut self, inode: InodeId, conflict: Option<ConflictId>) {
         let done = self.submit(CommandKind::Reconciled {
-            chunk: ChunkId::new(inode, ChunkIndex(0)),
+            chunk: ChunkId::new(DataId::numbered(inode.0), ChunkIndex(0)),
             node: StorageId(3),
             conflict,
             end_bytes: 5_000,
@@ -178,9 +178,9 @@ fn the_other_versions_blocks_go_when_it_is_settled_and_when_the_file_goes() {
         let orphans = bench.state.orphans(None, 100).unwrap();
         orphans.into_iter().map(|orphan| orphan.inode).collect()
     };
-    assert_eq!(orphans(&bench), [first.keeper()]);
+    assert_eq!(orphans(&bench), [InodeId(first.0)]);
     bench.submit(CommandKind::Purged {
-        inodes: vec![first.keeper()],
+        inodes: vec![InodeId(first.0)],
     });
     assert_eq!((orphans(&bench), bench.state.counts().orphans), (vec![], 0));
     assert_eq!(bench.conflicts().len(), 1, "what became of it is known still");
@@ -188,7 +188,7 @@ fn the_other_versions_blocks_go_when_it_is_settled_and_when_the_file_goes() {
     let dropped = keep(&mut bench, 8);
     bench.settle(file, dropped, Settlement::Current).unwrap();
     bench.submit(CommandKind::Purged {
-        inodes: vec![dropped.keeper()],
+        inodes: vec![InodeId(dropped.0)],
     });
     let second = keep(&mut bench, 6);
     let parent = TOP;
@@ -205,7 +205,7 @@ fn the_other_versions_blocks_go_when_it_is_settled_and_when_the_file_goes() {
         "nobody can be shown two versions of what has no name"
     );
     bench.submit(CommandKind::Purged { inodes: vec![file] });
-    assert_eq!((orphans(&bench), bench.conflicts().len()), (vec![second.keeper()], 0));
+    assert_eq!((orphans(&bench), bench.conflicts().len()), (vec![InodeId(second.0)], 0));
     assert_eq!(bench.state.counts().orphans, 1);
 }
 
@@ -235,7 +235,29 @@ fn settled_ones_are_bounded_and_paths_are_found() {
     let (page, end) = bench.state.conflicts(None, 10, Paths::Omitted).unwrap();
     assert!(page.len() == 10 && !end && page[0].path.is_none());
     let last = &page[9].conflict;
-    let after = Some((last.divergence.chunk.inode, last.id));
+    let after = Some((last.inode, last.id));
     let (rest, end) = bench.state.conflicts(after, 10, Paths::Omitted).unwrap();
     assert!(rest.len() == MAX_SETTLED - 10 && end && rest[0].conflict.id > last.id);
+}
+
+#[test]
+fn a_conflict_finds_its_file_by_the_data_id_and_purges_only_the_other_version() {
+    let mut bench = Bench::new();
+    let change = PolicyChange {
+        conflict: Some(ConflictPolicy::KeepBoth),
+        ..PolicyChange::default()
+    };
+    bench.change(NamespaceOp::SetPolicy { inode: TOP, change }).unwrap();
+    let data = NewData::OfSession(77);
+    let file = bench.create_with(TOP, "f", NewKey { data, ..key() }).unwrap();
+    let mut found = divergence(file.inode, 2, &[(0, 1)]);
+    assert_eq!(bench.diverged(found.clone()), Verdict::Gone);
+    found.chunk.data = file.file.unwrap().data;
+    let Verdict::Keep(id) = bench.diverged(found) else {
+        panic!("no conflict")
+    };
+    assert_eq!(bench.conflicts()[0].conflict.inode, file.inode);
+    bench.settle(file.inode, id, Settlement::Current).unwrap();
+    let orphan = bench.state.orphans(None, 9).unwrap()[0].inode;
+    assert_eq!(bench.state.data_of(&[orphan]).unwrap(), [id.keeper()]);
 }

@@ -4,7 +4,7 @@ use dfs_common::wire::meta::{ChangeRequest, Reservation, Shown};
 use dfs_common::wire::namespace::{
     NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, SetAttributes, StatFs, WriteCommit, XattrMode,
 };
-use dfs_common::{ErrorCode, Hold, HoldEpoch, InodeId, Layout, Timestamp};
+use dfs_common::{DataId, ErrorCode, Hold, HoldEpoch, InodeId, Layout, Timestamp};
 
 use super::TOP;
 use crate::command::{CommandKind, Outcome};
@@ -238,7 +238,8 @@ fn a_length_is_not_found_while_the_hold_lasts() {
     let growing = Growing {
         inode,
         hold,
-        layout: Layout::of(bench.state.routing().default_table.unwrap(), inode),
+        data: DataId::numbered(inode.0),
+        layout: Layout::of(bench.state.routing().default_table.unwrap(), DataId::numbered(inode.0)),
         length_bytes: 5_000,
     };
     let request = bench.told(grow(true), hold.epoch, None);

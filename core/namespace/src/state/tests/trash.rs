@@ -51,7 +51,12 @@ impl Bench {
 
     fn restore(&mut self, id: TrashId, parent: InodeId, text: &str) -> Result<Attributes, ErrorCode> {
         let name = name(text);
-        self.entry(NamespaceOp::Restore { id, parent, name })
+        self.entry(NamespaceOp::Restore {
+            id,
+            parent,
+            name,
+            key: None,
+        })
     }
 
     fn read_xattr(&self, inode: InodeId, text: &str) -> Result<Vec<u8>, ErrorCode> {

@@ -1,0 +1,49 @@
+//! Data ids: which are free, and which inode points to one (decision 42).
+//!
+//! Invariant: no id is given out twice. A number of the group is unique like an inode number. A
+//! number of a session has an owner's row until its file is purged, and from then on the session
+//! may use only higher numbers.
+
+use dfs_common::wire::namespace::NewData;
+use dfs_common::{DataId, InodeId};
+
+use crate::obstacle::OpResult;
+use crate::refusal::Refusal;
+use crate::rows::InodeRow;
+use crate::store::{self, Rows, StoreError, keys};
+use crate::transaction::Transaction;
+
+/// Gives a new file the data id that its creator asks for.
+pub(crate) fn assign<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    wanted: NewData,
+    inode: InodeId,
+) -> OpResult<DataId> {
+    let data = wanted.id(tx.session(), inode);
+    if let NewData::OfSession(number) = wanted {
+        let key = keys::data_owner(data);
+        if number <= tx.context.purged_data || tx.rows.get(&key)?.is_some() {
+            return Err(Refusal::DataInUse(data).into());
+        }
+        tx.rows.put(key, store::encode(&inode)?);
+    }
+    Ok(data)
+}
+
+/// The data id of an inode, if it is a regular file.
+pub(crate) fn of_inode<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Option<DataId>, StoreError> {
+    let row: Option<InodeRow> = store::get(rows, &keys::inode(inode))?;
+    Ok(row.and_then(|row| row.data()))
+}
+
+/// Data that is numbered like its inode needs no row that names the inode. This saves a row for
+/// each file that is created in a held directory.
+pub(crate) fn has_owner_row(data: DataId, inode: InodeId) -> bool {
+    data != DataId::numbered(inode.0)
+}
+
+/// The inode that points to this data, if any does.
+pub(crate) fn owner<R: Rows + ?Sized>(rows: &R, data: DataId) -> Result<Option<InodeId>, StoreError> {
+    let inode = store::get(rows, &keys::data_owner(data))?.unwrap_or(InodeId(data.number));
+    Ok((of_inode(rows, inode)? == Some(data)).then_some(inode))
+}
