@@ -17,7 +17,7 @@ use crate::runtime::block_on;
 use crate::status::{self, ChainView, ResyncView};
 
 /// Differences that disappear within this time are writes in flight.
-const SETTLE: Duration = Duration::from_secs(5);
+const CONVERGE_WITHIN: Duration = Duration::from_secs(5);
 
 /// How many differing chunks of a chain a table lists; JSON lists all.
 const DIFFERENCES_SHOWN: usize = 10;
@@ -231,14 +231,14 @@ async fn verify(ids: &[u32], depth: Depth, show: &ShowArgs) -> Outcome {
     Ok(if equal { Code::Ok } else { Code::Failed })
 }
 
-/// Compares the replicas of a chain. Repeats this while they differ, for up to [`SETTLE`].
+/// Compares the replicas of a chain. Repeats this while they differ, for up to [`CONVERGE_WITHIN`].
 async fn verify_one(client: &AdminClient, chain: ChainId, depth: Depth) -> Outcome<ChainReport> {
     let start = Instant::now();
     loop {
         let report = client.verify_chain(chain, depth).await?;
         // Replicas are listed one after the other. A write in between looks like a difference, but
         // only for a moment.
-        if report.differing.is_empty() || start.elapsed() > SETTLE {
+        if report.differing.is_empty() || start.elapsed() > CONVERGE_WITHIN {
             return Ok(report);
         }
         tokio::time::sleep(Duration::from_millis(300)).await;

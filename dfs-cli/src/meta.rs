@@ -65,7 +65,7 @@ async fn move_to(server: MetaId, address: SocketAddr, cluster: &ClusterArgs) -> 
         "{name} has the address {address} now. Running servers and clients learn it by themselves. Next:"
     ));
     let directory = loaded.path.parent().unwrap_or(Path::new("/"));
-    tell_files(&change_files(&loaded.path, directory, server, address)?);
+    print_files(&change_files(&loaded.path, directory, server, address)?);
     output::line(&format!(
         "  start {name} at that address: set `listen` in its node.toml, and keep its data directory"
     ));
@@ -112,7 +112,7 @@ async fn replace(directory: &Path, server: MetaId, address: SocketAddr, data: Op
     output::line(
         "  2. there: dfs meta --config node.toml (with an empty data directory, which it fills from the others)",
     );
-    tell_files(&changed);
+    print_files(&changed);
     output::line("Until then, the group depends on its other members: dfs health detail");
     Ok(Code::Ok)
 }
@@ -135,7 +135,7 @@ fn change_files(file: &Path, directory: &Path, server: MetaId, address: SocketAd
     Ok(changed)
 }
 
-fn tell_files(changed: &[PathBuf]) {
+fn print_files(changed: &[PathBuf]) {
     let files: Vec<_> = changed.iter().map(|path| path.display().to_string()).collect();
     if files.is_empty() {
         output::line("  change its address under [[meta]] in every cluster.toml and node.toml");

@@ -338,7 +338,7 @@ fn serve(
         let guard = Guard::start(&options.mount_point).inspect_err(|_| {
             let _ = unmount(&options.mount_point, IfInUse::Detach);
         })?;
-        runtime::tell_descriptors(descriptors);
+        runtime::log_descriptors(descriptors);
         tracing::info!(mount_point = %options.mount_point.display(), "mounted");
         metrics::export(Role::Client, metrics_at, client.readings());
         say_ready();

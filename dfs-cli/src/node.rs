@@ -8,7 +8,7 @@ use dfs_client::AdminClient;
 use dfs_common::wire::meta::{ClusterStatus, NodeAction};
 use dfs_common::{ChainId, ChainInfo, NodeName, Role, StorageId};
 use dfs_health::chain_list;
-use dfs_planner::Effect as ChainEffect;
+use dfs_planner::Impact;
 use serde::Serialize;
 
 use crate::args::{ClusterArgs, NodeVerb, ShowArgs};
@@ -26,7 +26,7 @@ pub(crate) fn run(verb: &NodeVerb) -> Outcome {
         NodeVerb::Drain { name, cluster } => block_on(drain(storage(name)?, cluster)),
         NodeVerb::Undrain { name, cluster } => {
             let said = format!("{name} keeps its chains, and takes new ones");
-            block_on(tell(storage(name)?, NodeAction::Undrain, cluster, &said))
+            block_on(send_action(storage(name)?, NodeAction::Undrain, cluster, &said))
         }
         NodeVerb::Maintenance { name, end, cluster } => {
             let (action, said) = if *end {
@@ -40,11 +40,11 @@ pub(crate) fn run(verb: &NodeVerb) -> Outcome {
                 );
                 (NodeAction::BeginMaintenance, said)
             };
-            block_on(tell(storage(name)?, action, cluster, &said))
+            block_on(send_action(storage(name)?, action, cluster, &said))
         }
         NodeVerb::Remove { name, cluster } => {
             let said = format!("{name} is removed; delete its directory and its certificate's key");
-            block_on(tell(storage(name)?, NodeAction::Remove, cluster, &said))
+            block_on(send_action(storage(name)?, NodeAction::Remove, cluster, &said))
         }
         NodeVerb::AcceptDataLoss { name, cluster } => block_on(accept_data_loss(storage(name)?, cluster)),
         NodeVerb::Trust { name, i_know, cluster } => {
@@ -57,7 +57,7 @@ pub(crate) fn run(verb: &NodeVerb) -> Outcome {
                 )));
             }
             let said = format!("{name} reopens its store; its peers repair what is damaged there: dfs health detail");
-            block_on(tell(node, NodeAction::Trust, cluster, &said))
+            block_on(send_action(node, NodeAction::Trust, cluster, &said))
         }
         NodeVerb::OkToStop { names, show } => {
             let nodes = names
@@ -93,11 +93,11 @@ fn add(directory: &Path, node: &str, data: Option<&str>) -> Outcome {
     Ok(Code::Ok)
 }
 
-async fn tell(node: StorageId, action: NodeAction, cluster: &ClusterArgs, said: &str) -> Outcome {
+async fn send_action(node: StorageId, action: NodeAction, cluster: &ClusterArgs, said: &str) -> Outcome {
     let client = status::connect(cluster).await?;
-    let told = client.administer(node, action).await;
+    let sent = client.administer(node, action).await;
     client.close().await;
-    told?;
+    sent?;
     output::line(said);
     Ok(Code::Ok)
 }
@@ -189,7 +189,7 @@ async fn show_one(node: StorageId, show: &ShowArgs) -> Outcome {
 
 /// What stopping nodes would do to one chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct Effect {
+struct ChainImpact {
     chain: u32,
     /// Replicas that stay in sync without the nodes.
     left: usize,
@@ -199,22 +199,22 @@ struct Effect {
 #[derive(Debug, Serialize)]
 struct OkToStop {
     ok: bool,
-    effects: Vec<Effect>,
+    effects: Vec<ChainImpact>,
 }
 
 /// Chains that would refuse writes, or not answer at all, without these nodes. Pure.
-fn effects(status: &ClusterStatus, nodes: &BTreeSet<StorageId>) -> Vec<Effect> {
+fn effects(status: &ClusterStatus, nodes: &BTreeSet<StorageId>) -> Vec<ChainImpact> {
     let downs: Vec<ChainEvent> = nodes.iter().map(|&node| ChainEvent::Down(node)).collect();
     let chains = status.routing.chains.values();
     let judged = chains.filter_map(|chain| {
         // A chain without any of these nodes does not depend on them.
         nodes.iter().find(|&&node| chain.state_of(node).is_some())?;
         let left = next_chain(chain, &downs).as_ref().unwrap_or(chain).serving().count();
-        let consequence = match ChainEffect::on_chain(left)? {
-            ChainEffect::WritesWait => "writes would wait",
-            ChainEffect::Unreadable | ChainEffect::Halts => "no data could be read or written",
+        let consequence = match Impact::on_chain(left)? {
+            Impact::WritesWait => "writes would wait",
+            Impact::Unreadable | Impact::Halts => "no data could be read or written",
         };
-        Some(Effect {
+        Some(ChainImpact {
             chain: chain.id.get(),
             left,
             consequence,

@@ -25,7 +25,7 @@ pub(crate) fn raise_descriptors() -> u64 {
 
 /// Logs the limit of file descriptors. Call this only after the start: a process that cannot start
 /// prints one line, the reason.
-pub(crate) fn tell_descriptors(descriptors: u64) {
+pub(crate) fn log_descriptors(descriptors: u64) {
     if descriptors < FEW_DESCRIPTORS {
         tracing::warn!(
             descriptors,

@@ -18,7 +18,7 @@ use crate::status;
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Damage that is found at the end of a round is usually mended a moment later.
-const SETTLE: Duration = Duration::from_secs(10);
+const MEND_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Serialize)]
 struct NodeView {
@@ -171,15 +171,15 @@ async fn start(of: &ScrubArgs, until: Until) -> Outcome {
     let client = status::connect(&of.show.cluster).await?;
     let nodes = nodes(&client, of).await?;
     let mut views = ask(&client, &nodes, Request::Start).await;
-    let mut settle = SETTLE;
+    let mut time_left = MEND_WITHIN;
     loop {
         let running = views.iter().any(|view| view.running);
         let mending = views.iter().any(|view| view.open > view.lost);
-        if until == Until::Started || (!running && (!mending || settle.is_zero())) {
+        if until == Until::Started || (!running && (!mending || time_left.is_zero())) {
             break;
         }
         if !running {
-            settle = settle.saturating_sub(LOOK);
+            time_left = time_left.saturating_sub(LOOK);
         }
         tokio::time::sleep(LOOK).await;
         views = ask(&client, &nodes, Request::Report).await;

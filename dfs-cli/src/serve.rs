@@ -43,7 +43,7 @@ pub(crate) fn meta(arguments: &ServeArgs) -> Outcome {
         }
         let (ended, rest) = match MetaServer::start(options).await {
             Ok(server) => {
-                runtime::tell_descriptors(descriptors);
+                runtime::log_descriptors(descriptors);
                 metrics::export(Role::Meta, address, server.readings());
                 (server.run_until(shutdown.clone()).await, Duration::ZERO)
             }
@@ -133,7 +133,7 @@ pub(crate) fn storage(arguments: &ServeArgs) -> Outcome {
             Err(error) => return Err(error.into()),
         };
         again::store_is_open();
-        runtime::tell_descriptors(descriptors);
+        runtime::log_descriptors(descriptors);
         metrics::export(Role::Storage, address, server.readings());
         let ended = server.run_until(shutdown.clone()).await?;
         if let Ended::Short { reason } = &ended
@@ -213,16 +213,16 @@ fn lacked_space(error: &dfs_common::Error) -> bool {
 
 /// Waits until something can be written to the disk of `data`. `false`: the server must stop.
 async fn wait_for_room(data: &Path, shutdown: &CancellationToken) -> bool {
-    let mut told = false;
+    let mut is_logged = false;
     loop {
         let path = data.to_owned();
         let looked = tokio::task::spawn_blocking(move || Room::is_out(&path)).await;
         if !matches!(looked, Ok(true)) {
             return true;
         }
-        if !told {
+        if !is_logged {
             tracing::warn!(data = %data.display(), "the disk is full: this server starts when there is room");
-            told = true;
+            is_logged = true;
         }
         tokio::select! {
             () = shutdown.cancelled() => return false,

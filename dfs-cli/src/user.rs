@@ -62,7 +62,7 @@ pub(crate) fn run(verb: &UserVerb) -> Outcome {
             let (id, _) = find(&client, name).await?;
             client.close().await;
             issue(&loaded, id, to)?;
-            tell(name, to);
+            print_credentials(name, to);
             output::line(
                 "Earlier credentials of the user stay valid. If others may have them, add another user instead.",
             );
@@ -109,11 +109,11 @@ async fn add(name: &PrincipalName, to: &Path, is: &UserArgs, cluster: &ClusterAr
     let id = client.add_user(user).await?;
     client.close().await;
     issue(&loaded, id, to)?;
-    tell(name, to);
+    print_credentials(name, to);
     Ok(Code::Ok)
 }
 
-fn tell(name: &PrincipalName, to: &Path) {
+fn print_credentials(name: &PrincipalName, to: &Path) {
     output::line(&format!("{} has the credentials of {name}. Next:", to.display()));
     output::line("  1. copy it to the user's machine, keep its files readable by the user alone");
     output::line("  2. there: dfs mount --cluster cluster.toml MOUNTPOINT");

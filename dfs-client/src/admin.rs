@@ -36,7 +36,7 @@ use tokio::time::Instant;
 
 use crate::conflicts::{self, Paths};
 use crate::meta::{Leader, LeaderSearch};
-use crate::network::{Network, local_address};
+use crate::network::{ClientNetwork, local_address};
 use reason::Reason;
 
 /// The pause between two attempts to reach a node.
@@ -51,7 +51,7 @@ const MAX_PLACES: u64 = 1 << 20;
 /// A connection for tools. It has a session only while it resolves a path.
 #[derive(Clone)]
 pub struct AdminClient {
-    network: Network,
+    network: ClientNetwork,
     leader: Arc<Leader>,
     servers: Vec<(MetaId, SocketAddr)>,
     cluster: ClusterId,
@@ -108,7 +108,7 @@ impl AdminClient {
         let cluster = config.cluster_id()?;
         let listen = local_address(config.meta_addresses().map(|(_, address)| address));
         let endpoint = Endpoint::bind(&credentials, listen).await.map_err(Error::from)?;
-        let network = Network::new(endpoint);
+        let network = ClientNetwork::new(endpoint);
         let leader = Arc::new(Leader::new(network.clone(), LeaderSearch::new(config.meta_addresses())));
         Ok(Self {
             network,
@@ -219,7 +219,7 @@ impl AdminClient {
         self.have_done(&request, self.deadline, &what).await
     }
 
-    /// Every conflict that is remembered, open or settled, ordered by file and with the files'
+    /// Every conflict that is remembered, open or resolved, ordered by file and with the files'
     /// paths.
     pub async fn conflicts(&self) -> Result<Vec<ConflictEntry>> {
         conflicts::every(&self.leader, Paths::Shown, self.deadline).await

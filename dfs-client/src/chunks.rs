@@ -23,18 +23,18 @@ use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Level,
     RequestId, Result, SequenceNumber, SessionId, StorageId,
 };
+use dfs_file::seen::Seen;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::meta::Session;
-use crate::network::Network;
+use crate::network::ClientNetwork;
 use crate::routing::RoutingCache;
-use crate::seen::Seen;
 use members::{Ask, Target, of_head};
 use reason::Reason;
 
 pub(crate) struct Chunks {
-    network: Network,
+    network: ClientNetwork,
     routing: Arc<RoutingCache>,
     session: Arc<Session>,
     sequence: AtomicU64,
@@ -78,7 +78,7 @@ pub(crate) struct Written {
 }
 
 impl Chunks {
-    pub(crate) fn new(network: Network, routing: Arc<RoutingCache>, session: Arc<Session>) -> Self {
+    pub(crate) fn new(network: ClientNetwork, routing: Arc<RoutingCache>, session: Arc<Session>) -> Self {
         Self {
             network,
             routing,

@@ -27,10 +27,10 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::data::reason::Reason;
-use crate::meta::refusals::Told;
+use crate::meta::refusals::ReportedUpTo;
 use crate::meta::{Leader, mismatch};
 use crate::mount::Mount;
-use crate::network::Network;
+use crate::network::ClientNetwork;
 
 /// One mount. Clones share it; the background tasks end with the last clone.
 #[derive(Clone)]
@@ -42,13 +42,13 @@ pub struct Client {
 #[derive(Debug)]
 pub struct OpenDirectory {
     inode: InodeId,
-    told: Mutex<Told>,
+    reported: Mutex<ReportedUpTo>,
 }
 
 struct Shared {
     mount: Arc<Mount>,
     leader: Arc<Leader>,
-    network: Network,
+    network: ClientNetwork,
     stop: DropGuard,
     stopped: CancellationToken,
 }
@@ -117,10 +117,10 @@ impl Client {
         let mount = self.mount();
         let deadline = mount.deadline();
         let mut outcome = Ok(());
-        for file in mount.unsettled() {
+        for file in mount.busy_files() {
             outcome = outcome.and(mount.flush(&file, deadline).await);
         }
-        outcome = outcome.and(mount.session.settled_well(deadline).await);
+        outcome = outcome.and(mount.session.wait_accepted(deadline).await);
         self.shared.stopped.cancel();
         mount
             .session

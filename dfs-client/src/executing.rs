@@ -57,7 +57,7 @@ impl Mount {
         };
         let run = self.programs.lock().start(inode);
         if let Some(run) = run {
-            self.tell_of_program(inode, run).await;
+            self.report_program(inode, run).await;
         }
         starting
     }
@@ -66,12 +66,12 @@ impl Mount {
         let run = self.programs.lock().end(inode);
         if let Some(run) = run {
             let mount = Arc::clone(self);
-            tokio::spawn(async move { mount.tell_of_program(inode, run).await });
+            tokio::spawn(async move { mount.report_program(inode, run).await });
         }
     }
 
     /// Tells a new leader of all programs that run here.
-    pub(crate) fn tell_of_programs(self: &Arc<Self>) {
+    pub(crate) fn report_programs(self: &Arc<Self>) {
         let all = self.programs.lock().all();
         if all.is_empty() {
             return;
@@ -79,15 +79,15 @@ impl Mount {
         let mount = Arc::clone(self);
         tokio::spawn(async move {
             for (inode, run) in all {
-                mount.tell_of_program(inode, run).await;
+                mount.report_program(inode, run).await;
                 if !mount.programs.lock().runs(inode, run) {
-                    mount.tell_of_program(inode, Run { is_over: true, ..run }).await;
+                    mount.report_program(inode, Run { is_over: true, ..run }).await;
                 }
             }
         });
     }
 
-    async fn tell_of_program(&self, inode: InodeId, run: Run) {
+    async fn report_program(&self, inode: InodeId, run: Run) {
         match self.ask_for_programs(inode, Some(run)).await {
             Err(error) if run.is_over && error.code != ErrorCode::SessionExpired => {
                 tracing::warn!(

@@ -40,7 +40,7 @@
 //!   overlap: clients that append at the same time take turns.
 //!
 //! The modules: `meta` (leader and session), `routing` and `chunks` (which nodes store what, and
-//! requests to chains), `data` (pure buffers and plans; reader, writer, truncate), `mount` (what
+//! requests to chains), `data` (reader, writer and truncate, around `dfs-file`), `mount` (what
 //! all files share), `locks` (of files), `executing` (programs that run from files), `client` and
 //! `listing` (the calls), `conflicts` (two versions of one file), `admin` and `verify` (for tools).
 
@@ -60,9 +60,7 @@ mod network;
 pub mod options;
 mod programs;
 mod refusals;
-pub mod retry;
 mod routing;
-mod seen;
 pub mod verify;
 
 pub use admin::AdminClient;

@@ -10,6 +10,12 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ChainId, FileHandleId, InodeId, Level, Result};
 use dfs_crypto::nonce::NonceSource;
+use dfs_file::background::Background;
+use dfs_file::budget::Budget;
+use dfs_file::errseq::Seen;
+use dfs_file::kernel_pages::KernelPages;
+use dfs_file::state::FileCore;
+use dfs_file::unsynced::{Durable, Unsynced, UnsyncedWrites};
 use lru::LruCache;
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, Semaphore, watch};
@@ -17,17 +23,13 @@ use tokio::time::Instant;
 
 use crate::chunks::Chunks;
 use crate::data::allowances::Allowances;
-use crate::data::background::Background;
-use crate::data::errseq::Seen;
-use crate::data::kernel_pages::KernelPages;
 use crate::data::read_ahead::Ahead;
 use crate::data::reason::Reason;
-use crate::data::state::{FileState, Inner};
-use crate::data::unsynced::{Durable, Owing, Unsynced};
+use crate::data::state::FileState;
 use crate::locks::known::Locks;
 use crate::locks::lockers::Lockers;
 use crate::meta::Session;
-use crate::meta::refusals::Told;
+use crate::meta::refusals::ReportedUpTo;
 use crate::options::OpenMode;
 use crate::programs::Programs;
 
@@ -58,7 +60,7 @@ pub(crate) struct Mount {
     pub(crate) in_flight: Semaphore,
     pub(crate) dirty_room: Semaphore,
     /// For writes that are acknowledged and not yet both synced and committed.
-    pub(crate) kept_room: Arc<Semaphore>,
+    pub(crate) kept_room: Arc<Budget>,
     pub(crate) ahead_room: Arc<Semaphore>,
     pub(crate) files: Mutex<Files>,
     pub(crate) background: Mutex<Background>,
@@ -96,7 +98,7 @@ struct Closed {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reported {
     pub(crate) late: Seen,
-    pub(crate) refused: Told,
+    pub(crate) refused: ReportedUpTo,
 }
 
 impl Reported {
@@ -150,16 +152,16 @@ impl Drop for User {
 
 impl Files {
     /// The unsynced writes on a chain of files that nobody has open.
-    pub(crate) fn closed_on(&self, chain: ChainId) -> Vec<Owing> {
+    pub(crate) fn closed_on(&self, chain: ChainId) -> Vec<UnsyncedWrites> {
         let closed = self.closed.iter();
         closed.filter_map(|(_, closed)| closed.unsynced.on(chain)).collect()
     }
 
     /// Records that the writes of such files are durable, up to these numbers.
-    pub(crate) fn settle_closed(&mut self, durable: impl Fn(Level, ChainId) -> Durable) {
+    pub(crate) fn drop_synced_of_closed(&mut self, durable: impl Fn(Level, ChainId) -> Durable) {
         for (_, closed) in &mut self.closed {
             let level = closed.level;
-            closed.unsynced.settle(|chain| durable(level, chain));
+            closed.unsynced.drop_durable(|chain| durable(level, chain));
         }
     }
 }
@@ -179,7 +181,7 @@ impl Mount {
             in_flight: Semaphore::new(in_flight_bytes),
             dirty_room: Semaphore::new(bounds.dirty_bytes),
             bounds,
-            kept_room: Arc::new(Semaphore::new(kept_bytes)),
+            kept_room: Arc::new(Budget::new(kept_bytes)),
             ahead_room: Arc::new(Semaphore::new(ahead_bytes)),
             files: Mutex::new(Files {
                 open: BTreeMap::new(),
@@ -267,7 +269,7 @@ impl Mount {
         } else {
             let closed = files.closed.pop(&inode);
             let own_change = closed.as_ref().and_then(|closed| closed.own_change);
-            let mut inner = Inner::new(attributes.clone(), &data.layout, own_change);
+            let mut inner = FileCore::new(attributes.clone(), &data.layout, own_change);
             if let Some(closed) = closed {
                 inner.unsynced = closed.unsynced;
                 inner.unvouched = u64::from(!closed.foreign_durable);
@@ -460,7 +462,7 @@ impl Mount {
     }
 
     /// The open files that have anything unsent or unreported.
-    pub(crate) fn unsettled(&self) -> Vec<Arc<FileState>> {
+    pub(crate) fn busy_files(&self) -> Vec<Arc<FileState>> {
         let files = self.files.lock();
         let busy = files.open.values().filter(|file| !file.inner.lock().is_quiet());
         busy.cloned().collect()

@@ -45,12 +45,12 @@ enum Link {
 }
 
 #[derive(Clone)]
-pub(crate) struct Network {
+pub(crate) struct ClientNetwork {
     link: Link,
     started: (BootInstant, Instant),
 }
 
-impl Network {
+impl ClientNetwork {
     pub(crate) fn new(endpoint: Endpoint) -> Self {
         Self {
             link: Link::Quic(endpoint),

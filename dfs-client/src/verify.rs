@@ -27,7 +27,7 @@ use crate::keys::Keys;
 const PART_BLOCKS: u32 = (MAX_IO_SIZE_BYTES / BLOCK_SIZE_BYTES) as u32;
 
 /// How long the replicas of a chunk may differ while a client writes to it.
-const SETTLE: Duration = Duration::from_secs(5);
+const CONVERGE_WITHIN: Duration = Duration::from_secs(5);
 
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -82,7 +82,7 @@ impl AdminClient {
         let cipher = keys.cipher(attributes, file)?;
         let blocks = file.layout.chunk_size_bytes / BLOCK_SIZE_BYTES as u32;
         for mut place in places {
-            let until = Instant::now() + SETTLE;
+            let until = Instant::now() + CONVERGE_WITHIN;
             let all = loop {
                 let look = Look {
                     admin: self,
@@ -92,7 +92,7 @@ impl AdminClient {
                     blocks,
                     cipher: &cipher,
                 };
-                let all = look.settled().await;
+                let all = look.converged().await;
                 if all.iter().all(|(_, found)| found.is_ok()) || Instant::now() >= until {
                     break all;
                 }
@@ -139,8 +139,8 @@ struct Look<'a> {
 impl Look<'_> {
     /// What every serving member has of the chunk. Reads again while they differ, since writes may
     /// be in flight, or damage is being repaired.
-    async fn settled(&self) -> Vec<(StorageId, Result<Found>)> {
-        let until = Instant::now() + SETTLE;
+    async fn converged(&self) -> Vec<(StorageId, Result<Found>)> {
+        let until = Instant::now() + CONVERGE_WITHIN;
         loop {
             let mut all = Vec::new();
             for node in self.chain.serving() {

@@ -84,9 +84,9 @@ pub enum ConflictState {
     /// They are safe; the conflict is waiting for a decision.
     Open,
     /// Resolved. The other version's blocks are removed.
-    Settled {
+    Resolved {
         at: Timestamp,
-        how: Settlement,
+        how: Resolution,
         /// Who decided.
         by: String,
     },
@@ -94,15 +94,15 @@ pub enum ConflictState {
 
 impl ConflictState {
     #[must_use]
-    pub const fn is_settled(&self) -> bool {
-        matches!(self, Self::Settled { .. })
+    pub const fn is_resolved(&self) -> bool {
+        matches!(self, Self::Resolved { .. })
     }
 }
 
 /// How a conflict was resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Settlement {
+pub enum Resolution {
     /// The file stays as it is.
     Current,
     /// The other version replaced the file's.
@@ -113,7 +113,7 @@ pub enum Settlement {
     Application,
 }
 
-impl fmt::Display for Settlement {
+impl fmt::Display for Resolution {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Current => "current version kept",
@@ -137,7 +137,7 @@ pub enum Verdict {
 }
 
 /// Number of resolved conflicts kept per file, in addition to those of the last hour.
-pub const MAX_SETTLED: usize = 16;
+pub const MAX_RESOLVED: usize = 16;
 
 /// A conflict with the path of its file, if the file has one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,6 +17,7 @@ pub mod errno;
 pub mod error;
 pub mod health;
 pub mod id;
+pub mod inode_rules;
 pub mod layout;
 pub mod level;
 pub mod lock;
@@ -38,7 +39,7 @@ pub use backoff::Backoff;
 pub use chain::{
     ChainCondition, ChainInfo, ChainMember, ChainTable, Duty, MemberState, MetaPlace, NodeInfo, Rest, RoutingTable,
 };
-pub use conflict::{Conflict, ConflictId, ConflictState, Divergence, Settlement, Verdict};
+pub use conflict::{Conflict, ConflictId, ConflictState, Divergence, Resolution, Verdict};
 pub use cut::{CutEpoch, CutKind, CutsSince, LastCuts};
 pub use errno::{DiskCall, Meaning, Scarce};
 pub use error::{Error, ErrorCode, Reason, Result, RetryClass};

@@ -79,8 +79,8 @@ bugs! {
         SnapshotWithoutDedupe = "a snapshot lacks the remembered answers";
     }
     CLIENT {
-        DebtDropped = "a commit also clears lengths that were written after it began";
-        LengthUntold = "the length after a write is not reported";
+        LaterLengthDropped = "a commit also clears lengths that were written after it began";
+        LengthUnreported = "the length after a write is not reported";
         OldestWins = "when writes are sent again, the oldest ends up on top";
         ReplayUnsynced = "writes that are sent again are not synced";
         SyncSkipped = "fsync skips a chain";

@@ -37,7 +37,7 @@ pub struct ConsensusStatus {
     /// This server started without its history and neither votes nor stands until it has caught up.
     pub joining: bool,
     /// At the leader: each server's last report about itself.
-    pub told: BTreeMap<MetaId, SelfReport>,
+    pub self_reports: BTreeMap<MetaId, SelfReport>,
     /// Why consensus stopped here, if it did.
     pub stopped: Option<String>,
 }

@@ -40,7 +40,7 @@ use super::network::{ASK_DEADLINE, KIND_LOG_END, Transport};
 use super::types::{LogId, Vote};
 
 /// Shortest time between a leader's first message and the one that may end joining.
-const SETTLE: Duration = Duration::from_millis(300);
+const CAUGHT_UP_FOR: Duration = Duration::from_millis(300);
 
 #[derive(Debug)]
 pub(super) struct Joining {
@@ -121,7 +121,7 @@ impl Joining {
         let mut first = self.first_seen.lock();
         match *first {
             Some((leader, since)) if leader == leader_id(vote) => {
-                committed.is_some() && applied >= committed && now.saturating_duration_since(since) >= SETTLE
+                committed.is_some() && applied >= committed && now.saturating_duration_since(since) >= CAUGHT_UP_FOR
             }
             _ => {
                 *first = Some((leader_id(vote), now));

@@ -18,7 +18,7 @@ use super::network::{KIND_HELLO, KIND_RESIGN, Transport};
 use crate::room::{Room, RoomLeft};
 
 /// The other servers' reports about themselves, and when they arrived.
-pub(super) type Told = Arc<Mutex<BTreeMap<MetaId, (SelfReport, Instant)>>>;
+pub(super) type SelfReports = Arc<Mutex<BTreeMap<MetaId, (SelfReport, Instant)>>>;
 
 /// An older report about a server's disk does not justify handing over to it.
 const ROOM_HOLDS: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ pub(super) struct Listening {
     pub(super) clocks: Arc<Mutex<Clocks>>,
     pub(super) elections: Arc<Mutex<Elections>>,
     pub(super) room: Arc<Room>,
-    pub(super) told: Told,
+    pub(super) self_reports: SelfReports,
     pub(super) leadership: watch::Receiver<Leadership>,
 }
 
@@ -76,7 +76,7 @@ impl Listening {
             }
             for &member in self.members.iter().filter(|&&member| member != self.me) {
                 let (transport, hearing) = (Arc::clone(&self.transport), Arc::clone(&self.hearing));
-                let (clocks, told) = (Arc::clone(&self.clocks), Arc::clone(&self.told));
+                let (clocks, self_reports) = (Arc::clone(&self.clocks), Arc::clone(&self.self_reports));
                 // The deadline keeps at most DEAF_MS / ASK_EVERY_MS in flight to each server.
                 tokio::spawn(async move {
                     let deadline = Duration::from_millis(DEAF_MS);
@@ -90,7 +90,7 @@ impl Listening {
                     if let Ok(answer) = transport.send(member, KIND_HELLO, Vec::new(), deadline).await {
                         hearing.lock().answered(member.0, now);
                         if let Ok((wall, report)) = dfs_common::codec::decode(&answer) {
-                            told.lock().insert(member, (report, Instant::now()));
+                            self_reports.lock().insert(member, (report, Instant::now()));
                             clocks.lock().heard(member, wall, (asked, BootInstant::now()));
                         }
                     }
@@ -100,8 +100,8 @@ impl Listening {
     }
 
     fn somebody_has_room(&self) -> bool {
-        let told = self.told.lock();
-        let mut others = told.values();
+        let self_reports = self.self_reports.lock();
+        let mut others = self_reports.values();
         others.any(|(report, heard)| !report.room.is_short() && heard.elapsed() < ROOM_HOLDS)
     }
 }

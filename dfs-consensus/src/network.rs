@@ -81,7 +81,7 @@ pub const fn is_bulk(kind: u8) -> bool {
 }
 
 #[derive(Clone)]
-pub(super) struct Network {
+pub(super) struct LinkFactory {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) confirmations: Arc<Mutex<Confirmations>>,
     pub(super) log: Log,
@@ -90,10 +90,10 @@ pub(super) struct Network {
 
 pub(super) struct Link {
     to: u64,
-    network: Network,
+    network: LinkFactory,
     answered: Option<Answered>,
     /// The last commit sent to the other server, and when.
-    told: Option<(LogId, Instant)>,
+    sent_commit: Option<(LogId, Instant)>,
 }
 
 /// The last request that the other server accepted on this link.
@@ -107,11 +107,11 @@ impl Link {
     /// The commit to send to the other server. Followers only apply committed entries, and nobody
     /// waits for that. So they learn of new commits every [`COMMIT_DELAY`] and apply them in
     /// batches, which does not delay new entries.
-    fn commit_to_tell(&mut self, committed: Option<LogId>) -> Option<LogId> {
-        match (self.told, committed) {
-            (Some((told, at)), Some(id)) if at.elapsed() < COMMIT_DELAY => Some(told.min(id)),
+    fn commit_to_send(&mut self, committed: Option<LogId>) -> Option<LogId> {
+        match (self.sent_commit, committed) {
+            (Some((sent_commit, at)), Some(id)) if at.elapsed() < COMMIT_DELAY => Some(sent_commit.min(id)),
             (_, Some(id)) => {
-                self.told = Some((id, Instant::now()));
+                self.sent_commit = Some((id, Instant::now()));
                 Some(id)
             }
             (_, None) => None,
@@ -130,7 +130,7 @@ impl Link {
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
+impl RaftNetworkFactory<TypeConfig> for LinkFactory {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> Link {
@@ -138,7 +138,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             to: target,
             network: self.clone(),
             answered: None,
-            told: None,
+            sent_commit: None,
         }
     }
 }
@@ -195,7 +195,7 @@ impl RaftNetwork<TypeConfig> for Link {
         if !self.is_news(&rpc) {
             return Ok(AppendEntriesResponse::Success);
         }
-        rpc.leader_commit = self.commit_to_tell(rpc.leader_commit);
+        rpc.leader_commit = self.commit_to_send(rpc.leader_commit);
         let sent = BootInstant::now();
         let answer = self.ask(KIND_APPEND, &rpc, &option).await?;
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {

@@ -37,11 +37,8 @@ fn within<T>(patience: Duration, call: DiskCall, mut attempt: impl FnMut() -> io
             Ok(done) => return Ok(done),
             Err(error) => error,
         };
-        let meaning = error
-            .raw_os_error()
-            .map(|errno| dfs_common::errno::meaning(call, errno));
-        match meaning {
-            Some(Meaning::NotNow(scarce)) if scarce != Scarce::Space && start.elapsed() < patience => {
+        match dfs_disk::meaning(call, &error) {
+            Meaning::NotNow(scarce) if scarce != Scarce::Space && start.elapsed() < patience => {
                 if pauses == PAUSES {
                     tracing::warn!(%error, "this metadata server has run out of {scarce}: it waits");
                 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::MetaId;
-use dfs_tasks::panic_if_told;
+use dfs_tasks::panic_if_requested;
 use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -61,7 +61,7 @@ pub(super) async fn propose_batches(raft: Raft, mut proposed: mpsc::Receiver<Pro
                 None => return,
             },
         };
-        panic_if_told("meta");
+        panic_if_requested("meta");
         let mut size = first.command.len();
         let mut batch = vec![first];
         while batch.len() < MAX_ENTRY_COMMANDS

@@ -27,11 +27,11 @@ use super::error::{ConsensusError, Refusal};
 use super::hearing::Hearing;
 use super::joining::Joining;
 use super::leadership::{beat, end_joining, watch_leadership};
-use super::listening::{Listening, Told};
+use super::listening::{Listening, SelfReports};
 use super::log::{Log, LogStore};
 use super::machine::MachineStore;
 use super::network::{KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
-use super::network::{KIND_SNAPSHOT_PART, KIND_VOTE, Network, Transport};
+use super::network::{KIND_SNAPSHOT_PART, KIND_VOTE, LinkFactory, Transport};
 use super::options::{RaftOptions, raft_config};
 use super::queues::{BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal};
 use super::queues::{confirm_reads, propose_batches, stopped};
@@ -51,7 +51,7 @@ pub struct RaftConsensus {
     log: Log,
     room: Arc<Room>,
     service_report: Arc<Mutex<ServiceReport>>,
-    told: Told,
+    self_reports: SelfReports,
     joining: Arc<Joining>,
     confirmations: Arc<Mutex<Confirmations>>,
     elections: Arc<Mutex<Elections>>,
@@ -93,7 +93,7 @@ impl RaftConsensus {
             let confirmations = Arc::new(Mutex::new(Confirmations::new(me, members.clone())));
             let elections = Arc::new(Mutex::new(Elections::new(me, members.clone(), Instant::now())));
             let hearing = Arc::new(Mutex::new(Hearing::new(me, &members, Instant::now())));
-            let network = Network {
+            let network = LinkFactory {
                 transport: transport.clone(),
                 confirmations: confirmations.clone(),
                 log: log.clone(),
@@ -115,7 +115,7 @@ impl RaftConsensus {
                 log,
                 room: Arc::clone(&options.room),
                 service_report: Arc::clone(&options.service_report),
-                told: Told::default(),
+                self_reports: SelfReports::default(),
                 joining: Arc::new(joining),
                 confirmations,
                 elections,
@@ -154,7 +154,7 @@ impl RaftConsensus {
             clocks: Arc::clone(&options.clocks),
             elections: Arc::clone(&self.elections),
             room: Arc::clone(&self.room),
-            told: Arc::clone(&self.told),
+            self_reports: Arc::clone(&self.self_reports),
             leadership: self.leadership.clone(),
         }
     }
@@ -219,7 +219,7 @@ impl RaftConsensus {
 
     fn report(&self) -> SelfReport {
         SelfReport {
-            room: self.room.told(),
+            room: self.room.report(),
             port_taken: self.transport.is_port_taken(),
             panics: dfs_tasks::recent(),
             service: self.service_report.lock().clone(),
@@ -283,7 +283,7 @@ impl RaftConsensus {
 /// Starts Raft, and founds the group if this is a new cluster's first server.
 async fn start_engine(
     options: &RaftOptions,
-    network: Network,
+    network: LinkFactory,
     store: LogStore,
     machine: MachineStore,
 ) -> Result<Raft, ConsensusError> {
@@ -401,8 +401,8 @@ impl Consensus for RaftConsensus {
                 .map(|(id, at)| (MetaId(id), now.saturating_duration_since(at).as_millis() as u64))
                 .collect(),
             joining: self.joining.is_active(),
-            told: {
-                let others = self.told.lock();
+            self_reports: {
+                let others = self.self_reports.lock();
                 let others = others.iter().map(|(&id, (report, _))| (id, report.clone()));
                 others.chain([(self.me, self.report())]).collect()
             },

@@ -19,7 +19,7 @@ pub(super) async fn relieve(raft: Raft, room: Arc<Room>) {
     let mut made = Instant::now();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        if !room.told().is_low() {
+        if !room.report().is_low() {
             continue;
         }
         let (applied, snapshot, purged) = {

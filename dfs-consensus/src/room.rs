@@ -264,7 +264,7 @@ impl Room {
     }
 
     /// The last measurement, for people and for the other servers.
-    pub fn told(&self) -> DiskRoom {
+    pub fn report(&self) -> DiskRoom {
         DiskRoom {
             total_bytes: self.total_bytes.load(Ordering::Relaxed),
             free_bytes: self.free_bytes.load(Ordering::Relaxed),
@@ -309,8 +309,7 @@ impl Room {
 
 /// Whether the call failed for lack of space.
 pub fn lacks_space(call: DiskCall, error: &io::Error) -> bool {
-    let meaning = error.raw_os_error().map(|number| errno::meaning(call, number));
-    matches!(meaning, Some(Meaning::NotNow(Scarce::Space)))
+    error.raw_os_error().is_some() && matches!(dfs_disk::meaning(call, error), Meaning::NotNow(Scarce::Space))
 }
 
 /// Creates a file with all its blocks allocated, even if the file system cannot reserve space.

@@ -509,10 +509,13 @@ mod tests {
             atime: true,
             acl: true,
         };
-        let told = kernel_options(7, 0o040_755, &options(true, Checks::Kernel));
-        assert!(told.starts_with("fd=7,rootmode=40000,user_id="), "{told}");
-        assert!(told.ends_with(",default_permissions,allow_other"), "{told}");
-        let told = kernel_options(7, 0o040_755, &options(false, Checks::Cluster));
-        assert!(!told.contains("allow_other") && !told.contains("permissions"), "{told}");
+        let given = kernel_options(7, 0o040_755, &options(true, Checks::Kernel));
+        assert!(given.starts_with("fd=7,rootmode=40000,user_id="), "{given}");
+        assert!(given.ends_with(",default_permissions,allow_other"), "{given}");
+        let given = kernel_options(7, 0o040_755, &options(false, Checks::Cluster));
+        assert!(
+            !given.contains("allow_other") && !given.contains("permissions"),
+            "{given}"
+        );
     }
 }

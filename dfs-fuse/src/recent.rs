@@ -24,12 +24,12 @@ const MAX_THREADS: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Recent {
-    threads: Mutex<HashMap<u32, Told>>,
+    threads: Mutex<HashMap<u32, Remembered>>,
     changes: AtomicU64,
 }
 
 #[derive(Debug)]
-struct Told {
+struct Remembered {
     attributes: Attributes,
     /// The count of changes through this mount when the request arrived.
     changes: u64,
@@ -49,32 +49,34 @@ impl Recent {
     }
 
     /// Remembers an answer to `thread`, whose request arrived at `asked` (see [`Recent::now`]).
-    pub(crate) fn told(&self, thread: u32, attributes: &Attributes, asked: u64) {
+    pub(crate) fn remember(&self, thread: u32, attributes: &Attributes, asked: u64) {
         // Thread 0 is the kernel itself, or any of the many threads of other PID namespaces.
         // Attributes of directories are cached by the kernel.
         if thread == 0 || attributes.kind == FileKind::Directory {
             return;
         }
-        let told = Told {
+        let remembered = Remembered {
             attributes: attributes.clone(),
             changes: asked,
             at: Instant::now(),
         };
         let mut threads = self.threads.lock();
         if threads.len() >= MAX_THREADS {
-            threads.retain(|_, told| told.at.elapsed() < KEEP);
+            threads.retain(|_, remembered| remembered.at.elapsed() < KEEP);
         }
         if threads.len() < MAX_THREADS {
-            threads.insert(thread, told);
+            threads.insert(thread, remembered);
         }
     }
 
     /// Takes the last answer to `thread`, and returns it if it is about `inode` and still valid.
     /// Must be called for every request of a thread, so that an answer serves only the next one.
     pub(crate) fn take(&self, thread: u32, inode: Option<InodeId>) -> Option<Attributes> {
-        let told = self.threads.lock().remove(&thread)?;
-        let good = Some(told.attributes.inode) == inode && told.changes == self.now() && told.at.elapsed() < KEEP;
-        good.then_some(told.attributes)
+        let remembered = self.threads.lock().remove(&thread)?;
+        let good = Some(remembered.attributes.inode) == inode
+            && remembered.changes == self.now()
+            && remembered.at.elapsed() < KEEP;
+        good.then_some(remembered.attributes)
     }
 }
 
@@ -112,7 +114,7 @@ mod tests {
     #[test]
     fn serves_the_same_thread_once() {
         let recent = Recent::default();
-        recent.told(10, &attributes(), recent.now());
+        recent.remember(10, &attributes(), recent.now());
         assert!(recent.take(11, Some(FILE)).is_none());
         assert!(recent.take(10, Some(FILE)).is_some());
         assert!(recent.take(10, Some(FILE)).is_none());
@@ -121,10 +123,10 @@ mod tests {
     #[test]
     fn any_other_request_of_the_thread_ends_it() {
         let recent = Recent::default();
-        recent.told(10, &attributes(), recent.now());
+        recent.remember(10, &attributes(), recent.now());
         assert!(recent.take(10, None).is_none());
         assert!(recent.take(10, Some(FILE)).is_none());
-        recent.told(10, &attributes(), recent.now());
+        recent.remember(10, &attributes(), recent.now());
         assert!(recent.take(10, Some(InodeId(8))).is_none());
     }
 
@@ -133,9 +135,9 @@ mod tests {
         let recent = Recent::default();
         let asked = recent.now();
         assert_eq!(recent.changed(), asked + 1);
-        recent.told(10, &attributes(), asked);
+        recent.remember(10, &attributes(), asked);
         assert!(recent.take(10, Some(FILE)).is_none());
-        recent.told(10, &attributes(), recent.now());
+        recent.remember(10, &attributes(), recent.now());
         std::thread::sleep(KEEP);
         assert!(recent.take(10, Some(FILE)).is_none());
     }
@@ -143,10 +145,10 @@ mod tests {
     #[test]
     fn unknown_threads_and_crowds_are_not_remembered() {
         let recent = Recent::default();
-        recent.told(0, &attributes(), recent.now());
+        recent.remember(0, &attributes(), recent.now());
         assert!(recent.take(0, Some(FILE)).is_none());
         for thread in 1..=3 * MAX_THREADS as u32 {
-            recent.told(thread, &attributes(), recent.now());
+            recent.remember(thread, &attributes(), recent.now());
         }
         assert!(recent.threads.lock().len() <= MAX_THREADS);
     }

@@ -117,7 +117,7 @@ async fn serve(listen: SocketAddr, pages: Arc<Pages>) {
 }
 
 async fn listener(listen: SocketAddr) -> TcpListener {
-    let mut is_told = false;
+    let mut is_logged = false;
     loop {
         match TcpListener::bind(listen).await {
             Ok(listener) => {
@@ -125,11 +125,11 @@ async fn listener(listen: SocketAddr) -> TcpListener {
                 tracing::info!("metrics are at http://{address}/metrics");
                 return listener;
             }
-            Err(error) if !is_told => {
+            Err(error) if !is_logged => {
                 tracing::warn!(
                     "metrics are not exported: {listen}: {error}; free that address, or choose another one with --metrics"
                 );
-                is_told = true;
+                is_logged = true;
             }
             Err(_) => {}
         }

@@ -12,6 +12,7 @@ mod connect;
 pub mod endpoint;
 pub mod error;
 mod frame;
+pub mod group;
 mod initials;
 mod issues;
 mod liveness;

@@ -341,7 +341,7 @@ impl PeerInner {
     /// Starts one connection attempt for all waiting requests. It continues even if some of them
     /// are cancelled.
     fn start(&self, slot: &Arc<Slot>, state: &mut SlotState, lane: Lane) -> Attempt {
-        let (tell, attempt) = watch::channel(None);
+        let (publish, attempt) = watch::channel(None);
         state.attempt = Some(attempt.clone());
         let not_before = state.not_before;
         let (slot, there, gone) = (Arc::clone(slot), self.there.clone(), Arc::clone(&self.gone));
@@ -364,7 +364,7 @@ impl PeerInner {
             let result = result.and_then(|standing| there.still_accepts(standing));
             state.finish(&result);
             drop(state);
-            let _ = tell.send(Some(result));
+            let _ = publish.send(Some(result));
         });
         attempt
     }

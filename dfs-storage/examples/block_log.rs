@@ -12,7 +12,7 @@ use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, DataId, Epoch, HybridClock, Level, RequestId,
     StorageId,
 };
-use dfs_storage::disk::RealDisk;
+use dfs_disk::RealDisk;
 use dfs_storage::store::{ChunkStore, StoreError, StoreOptions};
 
 fn write(store: &ChunkStore, n: u64, blocks: u32, payload: &Bytes) -> Result<(), StoreError> {

@@ -3,16 +3,14 @@
 //!
 //! The crate `dfs-replica` decides what a member of a chain does; this crate is the disk and the
 //! network around it. `store` is the block log, and `member_store` connects a member to it.
-//! `service` passes events to the members and carries out their effects; `resync` copies chunks to
-//! a returning neighbour.
+//! `service` passes events to the members and carries out their effects. It has all the async code;
+//! the other modules need no runtime.
 
 pub mod condemned;
 pub mod copying;
-pub mod disk;
 pub mod divergence;
 pub mod member_store;
-mod reconcile;
-pub mod resync;
+pub mod reading;
 pub mod service;
 pub mod store;
 

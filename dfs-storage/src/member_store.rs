@@ -108,8 +108,8 @@ pub const fn size_bytes(work: &StoreWork) -> usize {
 
 /// Carries out the work, and returns the input that reports its result to the member.
 #[must_use]
-pub fn carry_out(store: &ChunkStore, chain: ChainId, work: StoreWork) -> Input {
-    let told = |result: Result<(), StoreError>| match result {
+pub fn execute(store: &ChunkStore, chain: ChainId, work: StoreWork) -> Input {
+    let outcome = |result: Result<(), StoreError>| match result {
         Err(_) if planted::is(Bug::StoreErrorIsDone) => Ok(()),
         result => result.map_err(Error::from),
     };
@@ -124,11 +124,11 @@ pub fn carry_out(store: &ChunkStore, chain: ChainId, work: StoreWork) -> Input {
             ..
         } => Input::Applied {
             ticket,
-            result: told(store.apply(chain, chunk, version, origin, &mutation, &payload)),
+            result: outcome(store.apply(chain, chunk, version, origin, &mutation, &payload)),
         },
         StoreWork::Sync { ticket } => Input::Synced {
             ticket,
-            result: told(store.sync()),
+            result: outcome(store.sync()),
         },
         StoreWork::Install {
             ticket,
@@ -151,16 +151,16 @@ pub fn carry_out(store: &ChunkStore, chain: ChainId, work: StoreWork) -> Input {
             };
             Input::InstallDone {
                 ticket,
-                result: told(install()),
+                result: outcome(install()),
             }
         }
         StoreWork::Drop { ticket, chunks } => Input::InstallDone {
             ticket,
-            result: told(chunks.iter().try_for_each(|&chunk| store.drop_chunk(chain, chunk))),
+            result: outcome(chunks.iter().try_for_each(|&chunk| store.drop_chunk(chain, chunk))),
         },
         StoreWork::Forget { ticket, chunks } => Input::Forgotten {
             ticket,
-            result: told(store.forget_gone(chain, &chunks)),
+            result: outcome(store.forget_gone(chain, &chunks)),
         },
     }
 }

@@ -16,10 +16,10 @@ use dfs_common::{
     BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch,
     Error, ErrorCode, Level, MemberState, RequestId, Rest, SequenceNumber, SessionId, StorageId, Timestamp,
 };
+use dfs_disk::SimDisk;
 
 use dfs_replica::{Answer, Effect, Input, Member, Now, ReadAsk, StoreWork, WaiterId};
-use dfs_storage::disk::SimDisk;
-use dfs_storage::member_store::{Surroundings, View, carry_out};
+use dfs_storage::member_store::{Surroundings, View, execute};
 use dfs_storage::store::{ChunkStore, StoreOptions};
 
 const CHAIN: ChainId = ChainId(1);
@@ -52,7 +52,7 @@ struct Head {
     ms: u64,
 }
 
-type Told = Result<StorageResponse, ErrorCode>;
+type Reply = Result<StorageResponse, ErrorCode>;
 
 fn chunk(index: u32) -> ChunkId {
     ChunkId::new(DATA, ChunkIndex(index))
@@ -131,7 +131,7 @@ impl Head {
     /// Carries out all pending store work.
     fn run(&mut self) {
         while let Some(work) = self.held.pop_front() {
-            let input = carry_out(&self.store, CHAIN, work);
+            let input = execute(&self.store, CHAIN, work);
             self.step(input);
         }
     }
@@ -149,7 +149,7 @@ impl Head {
         WaiterId(self.next)
     }
 
-    fn answer(&mut self, to: WaiterId) -> Option<Told> {
+    fn answer(&mut self, to: WaiterId) -> Option<Reply> {
         let at = self.answers.iter().position(|(waiter, _)| *waiter == to)?;
         Some(match self.answers.remove(at).1 {
             Ok(Answer::Response(response)) => Ok(response),

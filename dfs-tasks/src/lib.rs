@@ -19,5 +19,5 @@ pub mod trace;
 
 pub use contained::{contained, tolerated};
 pub use keep::keep;
-pub use on_request::panic_if_told;
+pub use on_request::panic_if_requested;
 pub use panics::{recent, restore, saved, watch};

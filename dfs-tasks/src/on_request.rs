@@ -12,7 +12,7 @@ static DIRECTORY: LazyLock<Option<PathBuf>> = LazyLock::new(|| std::env::var_os(
 
 /// Costs nothing unless the variable is set.
 #[expect(clippy::panic, reason = "panicking is its purpose")]
-pub fn panic_if_told(task: &str) {
+pub fn panic_if_requested(task: &str) {
     if let Some(directory) = &*DIRECTORY
         && std::fs::remove_file(directory.join(task)).is_ok()
     {

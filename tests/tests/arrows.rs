@@ -21,6 +21,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("dfs-common", &[]),
     ("dfs-audit", &["dfs-common"]),
     ("dfs-chain", &["dfs-common"]),
+    ("dfs-file", &["dfs-common"]),
     ("dfs-health", &["dfs-common", "dfs-chain"]),
     ("dfs-lease", &["dfs-common"]),
     ("dfs-replica", &["dfs-common"]),
@@ -29,8 +30,12 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("dfs-crypto", &["dfs-common"]),
     ("dfs-metrics", &["dfs-common"]),
     ("dfs-tasks", &["dfs-common"]),
+    ("dfs-disk", &["dfs-common", "dfs-metrics"]),
     ("dfs-net", &["dfs-common", "dfs-crypto", "dfs-metrics", "dfs-tasks"]),
-    ("dfs-consensus", &["dfs-common", "dfs-metrics", "dfs-tasks", "dfs-net"]),
+    (
+        "dfs-consensus",
+        &["dfs-common", "dfs-metrics", "dfs-tasks", "dfs-disk", "dfs-net"],
+    ),
     (
         "dfs-meta",
         &[
@@ -52,6 +57,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "dfs-common",
             "dfs-replica",
+            "dfs-disk",
             "dfs-crypto",
             "dfs-metrics",
             "dfs-tasks",
@@ -62,6 +68,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         "dfs-client",
         &[
             "dfs-common",
+            "dfs-file",
             "dfs-lease",
             "dfs-crypto",
             "dfs-metrics",
@@ -101,6 +108,7 @@ const PURE: &[&str] = &[
     "dfs-common/src",
     "core/audit/src",
     "core/chain/src",
+    "core/file/src",
     "core/health/src",
     "core/lease/src",
     "core/namespace/src",

@@ -15,14 +15,15 @@ const HARNESS: &[&str] = &["build", "--release", "--quiet", "--workspace"];
 
 /// The crates that are compiled again with planted bugs, and how far they are optimized for a
 /// search, which runs for minutes. Known seeds run for seconds, so for them nothing is optimized.
-const PLANTED_CRATES: [(&str, u8); 13] = [
+const PLANTED_CRATES: [(&str, u8); 14] = [
     ("dfs-consensus", 1),
     ("dfs-crypto", 1),
     ("dfs-net", 1),
     ("dfs-tasks", 1),
     ("dfs-chain", 3),
-    ("dfs-client", 3),
     ("dfs-common", 3),
+    ("dfs-disk", 3),
+    ("dfs-file", 3),
     ("dfs-lease", 3),
     ("dfs-meta", 3),
     ("dfs-namespace", 3),

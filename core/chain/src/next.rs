@@ -18,16 +18,16 @@ use super::members;
 /// A change of `settled` or `rest` alone is not a new configuration and does not raise the epoch.
 #[must_use]
 pub fn next_chain(chain: &ChainInfo, events: &[ChainEvent]) -> Option<ChainInfo> {
-    let mut told = chain.clone();
+    let mut updated = chain.clone();
     for event in events {
         match *event {
-            ChainEvent::Settled { epoch } if epoch == chain.epoch => told.settled = true,
-            ChainEvent::Rest { epoch, rest } if epoch == chain.epoch => told.rest = told.rest.max(rest),
+            ChainEvent::Settled { epoch } if epoch == chain.epoch => updated.settled = true,
+            ChainEvent::Rest { epoch, rest } if epoch == chain.epoch => updated.rest = updated.rest.max(rest),
             _ => {}
         }
     }
-    let reconfigured = reconfigure(&told, events);
-    reconfigured.or_else(|| (told != *chain).then_some(told))
+    let reconfigured = reconfigure(&updated, events);
+    reconfigured.or_else(|| (updated != *chain).then_some(updated))
 }
 
 /// What a batch says about the presence of nodes.
@@ -120,10 +120,10 @@ fn reconfigure(chain: &ChainInfo, events: &[ChainEvent]) -> Option<ChainInfo> {
         let place = members.iter().position(|member| member.node == *node);
         (forgot.contains(node), place)
     });
-    let mut brought_back = false;
+    let mut restored = false;
     for node in &up {
-        if bring_up(&mut members, *node) {
-            brought_back = true;
+        if mark_up(&mut members, *node) {
+            restored = true;
             lossy |= forgot.contains(node);
         }
     }
@@ -133,7 +133,7 @@ fn reconfigure(chain: &ChainInfo, events: &[ChainEvent]) -> Option<ChainInfo> {
         changed = true;
     }
     changed |= members::change(chain, &mut members, events, &complete);
-    settle(&mut members);
+    arrange(&mut members);
 
     changed |= members != chain.members;
     // The first member needs no check: it is complete, or a last server that has come back and
@@ -154,7 +154,7 @@ fn reconfigure(chain: &ChainInfo, events: &[ChainEvent]) -> Option<ChainInfo> {
             member.complete_until = chain.epoch;
         }
     }
-    let same_head = !brought_back && chain.head() == serving(&members).next();
+    let same_head = !restored && chain.head() == serving(&members).next();
     changed.then_some(ChainInfo {
         id: chain.id,
         epoch,
@@ -250,7 +250,7 @@ fn give_up(members: &mut [ChainMember], node: StorageId) -> bool {
 }
 
 /// Brings up a member that is there. Returns whether it brought the chain back.
-fn bring_up(members: &mut [ChainMember], node: StorageId) -> bool {
+fn mark_up(members: &mut [ChainMember], node: StorageId) -> bool {
     let serving = any(members, MemberState::Serving);
     let Some(at) = members.iter().position(|member| member.node == node) else {
         return false;
@@ -279,7 +279,7 @@ fn bring_up(members: &mut [ChainMember], node: StorageId) -> bool {
 }
 
 /// Sorts the members by state, and lets one waiting member sync if another one serves.
-fn settle(members: &mut [ChainMember]) {
+fn arrange(members: &mut [ChainMember]) {
     let serving = any(members, MemberState::Serving);
     for member in members.iter_mut() {
         if member.state == MemberState::Syncing && !serving {

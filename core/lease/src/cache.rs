@@ -303,12 +303,12 @@ impl NamespaceCache {
                 self.drop_attributes(inode);
             }
         }
-        let settled = match answer.change {
+        let named_now = match answer.change {
             NamespaceChange::Entry { attributes, .. } => Some(Some(attributes.inode)),
             NamespaceChange::Removed { .. } => Some(None),
             _ => None,
         };
-        if let (Some(inode), Some((parent, name))) = (settled, op.names().next())
+        if let (Some(inode), Some((parent, name))) = (named_now, op.names().next())
             && may(parent)
         {
             self.put_name(asked, parent, name, inode);

@@ -206,7 +206,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         } => ("open-session", None, format!("{label}, with token {id}")),
         CommandKind::AddUser { user, .. } => ("add-user", None, of_user(user)),
         CommandKind::SetUser { user, .. } => ("set-user", None, of_user(user)),
-        CommandKind::SettleConflict {
+        CommandKind::ResolveConflict {
             inode,
             conflict,
             how,

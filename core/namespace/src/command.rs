@@ -2,7 +2,7 @@
 //! `apply` does the same on every server.
 
 pub use dfs_chain::ClusterEvent;
-use dfs_common::conflict::{ConflictId, Divergence, Settlement, Verdict};
+use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::meta::{ChangeRequest, NodeAction, Reservation};
 use dfs_common::wire::namespace::{Attributes, NamespaceChange};
@@ -60,11 +60,11 @@ pub enum CommandKind {
         conflict: Option<ConflictId>,
         end_bytes: u32,
     },
-    /// How a conflict was settled, and by whom.
-    SettleConflict {
+    /// How a conflict was resolved, and by whom.
+    ResolveConflict {
         inode: InodeId,
         conflict: ConflictId,
-        how: Settlement,
+        how: Resolution,
         by: String,
     },
     /// An administrator's action on a storage node.
@@ -176,7 +176,7 @@ impl CommandKind {
             Self::OpenSession { .. }
                 | Self::OpenUserSession { .. }
                 | Self::EndSessions { .. }
-                | Self::SettleConflict { .. }
+                | Self::ResolveConflict { .. }
                 | Self::Administer { .. }
                 | Self::PauseResyncs(_)
                 | Self::SetWriteFloor(_)

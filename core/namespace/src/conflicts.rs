@@ -1,10 +1,10 @@
-//! Conflicts between versions of a file. Each is recorded once, settled once, and removed with the
+//! Conflicts between versions of a file. Each is recorded once, resolved once, and removed with the
 //! file.
 //!
 //! See [`dfs_common::conflict`]. A storage node asks before it discards anything. The same question
 //! always gets the same answer, so the node may ask again after any interruption.
 
-use dfs_common::conflict::{Conflict, ConflictId, ConflictState, Divergence, MAX_SETTLED, Settlement, Verdict};
+use dfs_common::conflict::{Conflict, ConflictId, ConflictState, Divergence, MAX_RESOLVED, Resolution, Verdict};
 use dfs_common::policy::ConflictPolicy;
 use dfs_common::{ActorId, ChunkId, ErrorCode, InodeId, Reason, SessionId, StorageId, Timestamp, VolumeId};
 
@@ -14,7 +14,7 @@ use crate::data_ids;
 use crate::obstacle::OpResult;
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 
-/// Recorded as the decider if the policy settles a conflict.
+/// Recorded as the decider if the policy resolves a conflict.
 const BY_POLICY: &str = "policy lww";
 
 /// A storage node may ask about the same conflict again during a resync, so it is remembered for at
@@ -28,9 +28,9 @@ enum Refusal {
     #[error("the other version of conflict {0} is still being brought in")]
     StillCopied(ConflictId),
     #[error("conflict {id} is settled already: {how}, by {by}")]
-    Settled {
+    Resolved {
         id: ConflictId,
-        how: Settlement,
+        how: Resolution,
         by: String,
     },
 }
@@ -40,7 +40,7 @@ impl Reason for Refusal {
         match self {
             Self::Unknown(_) => ErrorCode::NotFound,
             Self::StillCopied(_) => ErrorCode::Overloaded,
-            Self::Settled { .. } => ErrorCode::Exists,
+            Self::Resolved { .. } => ErrorCode::Exists,
         }
     }
 }
@@ -74,7 +74,7 @@ pub(crate) fn diverged<S: Rows + ?Sized>(
         return Ok(Verdict::Adopt);
     }
     let mut conflict = known.unwrap_or_else(|| begin(counters, inode, row.policy.conflict, divergence, now));
-    let verdict = if conflict.state.is_settled() {
+    let verdict = if conflict.state.is_resolved() {
         Verdict::Adopt
     } else {
         Verdict::Keep(conflict.id)
@@ -101,9 +101,9 @@ fn begin(
     let state = match policy {
         // An epoch begins only when the lease of the previous epoch's head is over, so the chain
         // has the later write.
-        ConflictPolicy::LastWriteWins => ConflictState::Settled {
+        ConflictPolicy::LastWriteWins => ConflictState::Resolved {
             at: now,
-            how: Settlement::Current,
+            how: Resolution::Current,
             by: BY_POLICY.into(),
         },
         ConflictPolicy::KeepBoth | ConflictPolicy::Application => ConflictState::Found,
@@ -161,13 +161,13 @@ pub(crate) fn reconciled<S: Rows + ?Sized>(
     Ok(())
 }
 
-/// Records how a conflict was settled. The blocks of the other version are then removed like those
+/// Records how a conflict was resolved. The blocks of the other version are then removed like those
 /// of an unlinked file.
-pub(crate) fn settle<S: Rows + ?Sized>(
+pub(crate) fn resolve<S: Rows + ?Sized>(
     rows: &mut Overlay<'_, S>,
     counters: &mut Counters,
     (inode, id): (InodeId, ConflictId),
-    how: Settlement,
+    how: Resolution,
     by: &str,
     now: Timestamp,
 ) -> OpResult<()> {
@@ -179,12 +179,12 @@ pub(crate) fn settle<S: Rows + ?Sized>(
         ConflictState::Open => {}
         // The node that brings in the other version may never come back, so the current one can be
         // kept.
-        ConflictState::Found if how == Settlement::Current => {}
+        ConflictState::Found if how == Resolution::Current => {}
         ConflictState::Found => {
             return Err(Refusal::StillCopied(id).into());
         }
-        ConflictState::Settled { how, by, .. } => {
-            return Err(Refusal::Settled {
+        ConflictState::Resolved { how, by, .. } => {
+            return Err(Refusal::Resolved {
                 id,
                 how: *how,
                 by: by.clone(),
@@ -192,7 +192,7 @@ pub(crate) fn settle<S: Rows + ?Sized>(
             .into());
         }
     }
-    conflict.state = ConflictState::Settled {
+    conflict.state = ConflictState::Resolved {
         at: now,
         how,
         by: by.to_owned(),
@@ -220,7 +220,7 @@ pub(crate) fn forget<S: Rows + ?Sized>(
     let row = store::get::<InodeRow, _>(rows, &keys::inode(inode))?;
     for conflict in conflicts {
         rows.delete(keys::conflict(inode, conflict.id));
-        if let Some(row) = row.as_ref().filter(|_| !conflict.state.is_settled()) {
+        if let Some(row) = row.as_ref().filter(|_| !conflict.state.is_resolved()) {
             orphan_keeper(rows, counters, row, conflict.id, now)?;
         }
     }
@@ -271,16 +271,16 @@ fn put<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, conflict: &Conflict) -> Resu
     Ok(())
 }
 
-/// Removes the oldest settled conflicts, except those that a storage node may still ask about. A
+/// Removes the oldest resolved conflicts, except those that a storage node may still ask about. A
 /// time far in the future comes from a wrong clock, and counts as old.
 fn prune<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: InodeId, now: Timestamp) -> Result<(), StoreError> {
-    let settled: Vec<ConflictId> = of_inode(rows, inode)?
+    let resolved: Vec<ConflictId> = of_inode(rows, inode)?
         .iter()
-        .filter(|conflict| conflict.state.is_settled())
+        .filter(|conflict| conflict.state.is_resolved())
         .filter(|conflict| now.nanos.abs_diff(conflict.found_at.nanos) > ASKED_AGAIN_NS)
         .map(|conflict| conflict.id)
         .collect();
-    for &id in settled.iter().take(settled.len().saturating_sub(MAX_SETTLED)) {
+    for &id in resolved.iter().take(resolved.len().saturating_sub(MAX_RESOLVED)) {
         rows.delete(keys::conflict(inode, id));
     }
     Ok(())

@@ -11,9 +11,6 @@ use dfs_common::{
 use crate::obstacle::Growing;
 use serde::{Deserialize, Serialize};
 
-/// The set-group-ID bit of a mode.
-pub(crate) const SETGID: u32 = 0o2000;
-
 /// Everything about an inode except its names and extended attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InodeRow {

@@ -20,9 +20,9 @@ const SEEDS: u64 = 200;
 const COMMANDS: u64 = 500;
 
 /// The command that was being applied, printed if the test fails.
-struct Told(String);
+struct LastCommand(String);
 
-impl Drop for Told {
+impl Drop for LastCommand {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("{}", self.0);
@@ -66,14 +66,14 @@ fn whatever_a_command_says_the_state_goes_on() {
         let mut session = SessionId(1);
         for number in 0..COMMANDS {
             let command = command(&mut fuzzer, session, number);
-            let told = Told(format!("seed {seed}, command {number}: {command:?}"));
+            let last_command = LastCommand(format!("seed {seed}, command {number}: {command:?}"));
             let outcomes = state.apply(&[command], b"there").unwrap();
             if let [Outcome::SessionOpened(opened)] = outcomes[..] {
                 session = opened;
             }
             let reads: Vec<NamespaceRead> = vec![fuzzer.make(), fuzzer.make()];
             let _ = state.read(SessionId(fuzzer.below(3)), &reads, StatFs::default());
-            drop(told);
+            drop(last_command);
         }
     }
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 /// What a failure does, the mildest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Effect {
+pub enum Impact {
     /// Data can be read. Writes wait until another replica is in sync.
     WritesWait,
     /// Data can be neither read nor written.
@@ -19,7 +19,7 @@ pub enum Effect {
     Halts,
 }
 
-impl Effect {
+impl Impact {
     /// The effect on a chain that has this many members in sync.
     #[must_use]
     pub const fn on_chain(in_sync: usize) -> Option<Self> {
@@ -33,7 +33,7 @@ impl Effect {
     }
 }
 
-impl fmt::Display for Effect {
+impl fmt::Display for Impact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::WritesWait => "writes wait",
@@ -102,14 +102,14 @@ impl Group {
     }
 
     /// What happens when all of `away` fail at the same moment.
-    pub(crate) fn without(&self, away: &BTreeSet<NodeIndex>) -> Option<Effect> {
+    pub(crate) fn without(&self, away: &BTreeSet<NodeIndex>) -> Option<Impact> {
         match &self.rule {
-            Rule::Count { up, needed } => (up.difference(away).count() < *needed).then_some(Effect::Halts),
+            Rule::Count { up, needed } => (up.difference(away).count() < *needed).then_some(Impact::Halts),
             Rule::Chain { chain, members } => {
                 let gone = members.iter().filter(|(node, _)| away.contains(node));
                 let events: Vec<_> = gone.map(|&(_, member)| ChainEvent::Down(member)).collect();
                 let next = next_chain(chain, &events);
-                Effect::on_chain(next.as_ref().unwrap_or(chain).serving().count())
+                Impact::on_chain(next.as_ref().unwrap_or(chain).serving().count())
             }
         }
     }
@@ -126,7 +126,7 @@ impl Group {
                     let next = next_chain(chain, &serving[..gone]);
                     next.as_ref().unwrap_or(chain).serving().count()
                 };
-                let stops = (1..=serving.len()).find(|&gone| Effect::on_chain(left(gone)).is_some());
+                let stops = (1..=serving.len()).find(|&gone| Impact::on_chain(left(gone)).is_some());
                 stops.unwrap_or(1)
             }
         }
@@ -177,8 +177,8 @@ mod tests {
         assert_eq!(settled.redundancy(), 2);
         assert_eq!(settled.without(&[2].into()), None);
         // Both members that have every write are gone.
-        assert_eq!(settled.without(&[0, 1].into()), Some(Effect::Unreadable));
-        assert_eq!(settled.without(&[1, 2].into()), Some(Effect::WritesWait));
+        assert_eq!(settled.without(&[0, 1].into()), Some(Impact::Unreadable));
+        assert_eq!(settled.without(&[1, 2].into()), Some(Impact::WritesWait));
         assert_eq!(settled.pairs(), [[0, 1], [0, 2], [1, 2]]);
         let unsettled = group(&chain(3, false));
         assert_eq!(unsettled.redundancy(), 1, "only the head is complete");
@@ -211,6 +211,6 @@ mod tests {
         assert_eq!(group.redundancy(), 3);
         assert!(group.pairs().is_empty());
         assert_eq!(group.without(&[0, 1].into()), None);
-        assert_eq!(group.without(&[0, 1, 4].into()), Some(Effect::Halts));
+        assert_eq!(group.without(&[0, 1, 4].into()), Some(Impact::Halts));
     }
 }

@@ -25,7 +25,7 @@ pub use change::{Change, Forecast, Goal, changes};
 pub use class::FailureClass;
 pub use copies::{Copies, Disks};
 pub use figures::{Hours, Share, WrongFigure};
-pub use group::{Effect, Part};
+pub use group::{Impact, Part};
 pub use live::{LiveNode, LoadSource};
 pub use plan::{Deployment, availability_needed};
 pub use repair::{Crews, Repair};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::Serialize;
 
-use crate::group::{Effect, Group, NodeIndex, Part};
+use crate::group::{Group, Impact, NodeIndex, Part};
 
 /// Name of the service that every metadata server offers.
 pub(crate) const META: &str = "dfs-meta";
@@ -27,7 +27,7 @@ impl Part {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Stop {
     pub part: Part,
-    pub effect: Effect,
+    pub effect: Impact,
     /// The service that this one needs and that has stopped. `None` if the part itself has lost its
     /// nodes.
     pub because_of: Option<String>,
@@ -43,7 +43,7 @@ pub struct Loss {
 }
 
 #[derive(Clone, Debug)]
-struct Place {
+struct Site {
     name: String,
     rack: Option<String>,
     groups: Vec<usize>,
@@ -52,7 +52,7 @@ struct Place {
 /// Nodes, what they do together, and which services need each other.
 #[derive(Clone, Debug)]
 pub struct System {
-    nodes: Vec<Place>,
+    nodes: Vec<Site>,
     groups: Vec<Group>,
     /// By service: the services that need it.
     users: BTreeMap<String, BTreeSet<String>>,
@@ -61,12 +61,12 @@ pub struct System {
 impl System {
     /// `nodes`: names and racks.
     pub(crate) fn new(nodes: impl Iterator<Item = (String, Option<String>)>, groups: Vec<Group>) -> Self {
-        let place = |(name, rack)| Place {
+        let place = |(name, rack)| Site {
             name,
             rack,
             groups: Vec::new(),
         };
-        let mut nodes: Vec<Place> = nodes.map(place).collect();
+        let mut nodes: Vec<Site> = nodes.map(place).collect();
         for (number, group) in groups.iter().enumerate() {
             for node in group.nodes() {
                 nodes[node].groups.push(number);
@@ -182,13 +182,13 @@ impl System {
     /// What stops in these groups, and the services that need it.
     fn spread<'a>(&self, groups: impl Iterator<Item = &'a Group>, away: &BTreeSet<NodeIndex>) -> Vec<Stop> {
         let hit = groups.filter_map(|group| Some((&group.part, group.without(away)?)));
-        let hit: BTreeMap<&Part, Effect> = hit.collect();
-        let mut services: BTreeMap<&str, Effect> = BTreeMap::new();
+        let hit: BTreeMap<&Part, Impact> = hit.collect();
+        let mut services: BTreeMap<&str, Impact> = BTreeMap::new();
         for (part, &effect) in &hit {
             let worst = services.entry(part.service()).or_insert(effect);
             *worst = effect.max(*worst);
         }
-        let mut further: BTreeMap<&str, (Effect, &str)> = BTreeMap::new();
+        let mut further: BTreeMap<&str, (Impact, &str)> = BTreeMap::new();
         for (service, effect) in services {
             for (user, needed) in self.dependants(service) {
                 let worst = further.entry(user).or_insert((effect, needed));
@@ -266,7 +266,7 @@ mod tests {
         let b2 = topology.system().without(&[3].into());
         let stop = |name: &str, because_of: Option<&str>| Stop {
             part: Part::Service(name.to_owned()),
-            effect: Effect::Halts,
+            effect: Impact::Halts,
             because_of: because_of.map(str::to_owned),
         };
         assert_eq!(b2, [stop("Pay", None), stop("Shop", Some("Pay"))]);

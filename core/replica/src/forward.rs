@@ -10,7 +10,7 @@ use super::refusal::Refusal;
 use super::shape::{check_shape, check_versions};
 use super::state::{EarlyForward, MAX_PENDING_BYTES, ReplicaCore, Role};
 use super::types::{Answer, Now, Sender, StoreView, WaiterId};
-use super::write::Place;
+use super::write::Position;
 
 /// How long a forward that arrived out of order waits for the mutation before it. Messages from one
 /// sender overtake each other by milliseconds. If it takes longer, the mutation was lost and is
@@ -72,7 +72,7 @@ impl ReplicaCore {
             return self.stage_run(forward, payload, waiter);
         }
         let has_it = if syncing {
-            latest == forward.version || (self.intake.is_settled(chunk) && latest > forward.version)
+            latest == forward.version || (self.intake.is_in_sync(chunk) && latest > forward.version)
         } else {
             latest >= forward.version
         };
@@ -101,7 +101,7 @@ impl ReplicaCore {
         let mut next = Some((forward, payload, waiter));
         while let Some((forward, payload, waiter)) = next {
             let at = forward.version;
-            let place = Place::of(&forward);
+            let place = Position::of(&forward);
             self.stage(forward.request, payload, place, Waiter::Predecessor(waiter));
             let follows = |early: &EarlyForward| early.forward.request.chunk == chunk && early.forward.before == at;
             next = self.early.iter().position(follows).map(|found| {

@@ -87,7 +87,7 @@ impl ReplicaCore {
         }
         let chunks: Vec<_> = chunks
             .into_iter()
-            .filter(|&chunk| !self.intake.is_settled(chunk) && !self.queues.contains_key(&chunk))
+            .filter(|&chunk| !self.intake.is_in_sync(chunk) && !self.queues.contains_key(&chunk))
             .collect();
         for &chunk in &chunks {
             self.intake.begin_drop(chunk);

@@ -16,7 +16,7 @@ use super::refusal::Refusal;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Intake {
     /// Chunks that came in sync in this epoch, each with its latest version.
-    settled: BTreeMap<ChunkId, ChunkVersion>,
+    in_sync: BTreeMap<ChunkId, ChunkVersion>,
     installing: BTreeMap<ChunkId, ChunkVersion>,
     /// Parts of copies, and drops, that the store has not finished yet.
     copying: Counts,
@@ -58,14 +58,14 @@ impl Intake {
         self.installing.contains_key(&chunk) || self.is_copying(chunk) || self.dropping.contains_key(&chunk)
     }
 
-    pub(super) fn is_settled(&self, chunk: ChunkId) -> bool {
-        self.settled.contains_key(&chunk)
+    pub(super) fn is_in_sync(&self, chunk: ChunkId) -> bool {
+        self.in_sync.contains_key(&chunk)
     }
 
     /// Records an applied mutation; does nothing unless this member is syncing.
-    pub(super) fn settle(&mut self, chunk: ChunkId, version: ChunkVersion) {
+    pub(super) fn note_applied(&mut self, chunk: ChunkId, version: ChunkVersion) {
         if self.active {
-            self.settled.insert(chunk, version);
+            self.in_sync.insert(chunk, version);
         }
     }
 
@@ -74,7 +74,7 @@ impl Intake {
         if self.dropping.contains_key(&chunk) || (part.begin && self.is_copying(chunk)) {
             return Err(Refusal::BeingWritten(chunk));
         }
-        let newer = self.settled.get(&chunk).is_some_and(|&settled| settled > version);
+        let newer = self.in_sync.get(&chunk).is_some_and(|&in_sync| in_sync > version);
         if newer && !planted::is(Bug::OlderCopyAccepted) {
             return Err(Refusal::CopyTooOld { chunk, copied: version });
         }
@@ -96,7 +96,7 @@ impl Intake {
         end(&mut self.copying, chunk);
         if let Some(version) = copied {
             self.installing.remove(&chunk);
-            self.settled.insert(chunk, version);
+            self.in_sync.insert(chunk, version);
         }
     }
 

@@ -53,6 +53,6 @@ pub use effect::{Effect, Message, Report, StoreWork, Then, expect, within_ms};
 pub use forward::{EARLY_WAIT_MS, MAX_EARLY};
 pub use member::{Member, Reports, Work};
 pub use refusal::session_expired;
-pub use request::target;
+pub use request::{EPOCH_WAIT_MS, has_reached, target};
 pub use state::{MAX_PENDING, MAX_PENDING_BYTES, MAX_PENDING_PER_CHUNK, ReplicaCore};
 pub use types::{Answer, CopyReport, Input, NeighbourRequest, Now, ReadAsk, Sender, StoreView, Ticket, WaiterId};

@@ -157,7 +157,7 @@ impl ReplicaCore {
         let end = self.admit_at_head(now, epoch).and_then(|()| {
             if on_its_way {
                 let chain = self.chain;
-                return Err(Refusal::EndUnsettled { data, chain }.into());
+                return Err(Refusal::EndInFlight { data, chain }.into());
             }
             Ok(store.file_end(self.chain, data, from))
         });

@@ -4,7 +4,7 @@ use dfs_common::{ChainInfo, Error, MemberState, StorageId};
 
 use super::effect::Effect;
 use super::pending::{Downstream, Local, Waiter};
-use super::session::Session;
+use super::session::Resync;
 use super::state::{Purpose, ReplicaCore, Resting, Role, Successor};
 use super::types::{Now, StoreView};
 
@@ -127,7 +127,7 @@ impl ReplicaCore {
     }
 
     fn start_session(&mut self, to: StorageId) {
-        self.session = Some(Session::new(to));
+        self.session = Some(Resync::new(to));
         self.fetch_inventory(None, 0);
     }
 

@@ -117,7 +117,7 @@ pub(super) enum Refusal {
     #[error("chunk {0} is being written: try again")]
     ChunkBusy(ChunkId),
     #[error("chain {chain} is still replicating writes of data {data}: try again")]
-    EndUnsettled { data: DataId, chain: ChainId },
+    EndInFlight { data: DataId, chain: ChainId },
     #[error("chain {chain}: a write to these blocks was not committed for {waited_ms} ms")]
     ReadTimedOut { chain: ChainId, waited_ms: u64 },
 
@@ -157,7 +157,7 @@ impl Reason for Refusal {
             | Self::TooManySyncs { .. }
             | Self::TooManyRanges { .. }
             | Self::ChunkBusy(_)
-            | Self::EndUnsettled { .. } => ErrorCode::Overloaded,
+            | Self::EndInFlight { .. } => ErrorCode::Overloaded,
             Self::ReadTimedOut { .. } => ErrorCode::Timeout,
             Self::NotInSync(_) => ErrorCode::NeedsResync,
             Self::OutOfOrder { .. } | Self::BeingWritten(_) | Self::CopyTooOld { .. } | Self::CopyNotBegun { .. } => {

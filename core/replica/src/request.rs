@@ -6,6 +6,16 @@ use dfs_common::{ChainId, Epoch, StorageId};
 
 use super::types::{Input, NeighbourRequest, ReadAsk, Sender, WaiterId};
 
+/// How long a request waits for a routing table with which its member [`has_reached`] its epoch.
+/// After that the member gets the request all the same, and refuses it.
+pub const EPOCH_WAIT_MS: u64 = 500;
+
+/// Whether a member in epoch `own` can judge a request without a newer routing table.
+#[must_use]
+pub fn has_reached(own: Epoch, requested: Epoch) -> bool {
+    own >= requested
+}
+
 /// The chain and the epoch that a request is for, if it is for a chain.
 #[must_use]
 pub const fn target(request: &StorageRequest) -> Option<(ChainId, Epoch)> {

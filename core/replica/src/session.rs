@@ -50,7 +50,7 @@ pub(super) enum Work {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Session {
+pub(super) struct Resync {
     pub(super) to: StorageId,
     pub(super) phase: Phase,
     pub(super) work: BTreeMap<ChunkId, Work>,
@@ -63,7 +63,7 @@ pub(super) struct Session {
     pub(super) bytes_done: u64,
 }
 
-impl Session {
+impl Resync {
     pub(super) fn new(to: StorageId) -> Self {
         Self {
             to,
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn what_fails_again_and_again_is_tried_seldom_and_success_ends_that() {
-        let mut session = Session::new(StorageId(2));
+        let mut session = Resync::new(StorageId(2));
         let at = |ms| Now {
             ms,
             wall: Timestamp::from_nanos(0),

@@ -9,7 +9,7 @@ use dfs_common::{ChainId, ChainInfo, ChunkId, ChunkVersion, CutEpoch, Epoch, Err
 use super::effect::Effect;
 use super::intake::Intake;
 use super::pending::{ChunkQueue, Need};
-use super::session::Session;
+use super::session::Resync;
 use super::types::{Answer, Now, Sender, Ticket, WaiterId};
 
 /// Bound on uncommitted mutations of one chunk. It is lower than the number of requests that a
@@ -220,7 +220,7 @@ pub struct ReplicaCore {
     pub(super) reads: BTreeMap<ChunkId, Vec<WaitingRead>>,
     pub(super) syncs: BTreeMap<u64, SyncJob>,
     pub(super) ranges: BTreeMap<u64, RangeJob>,
-    pub(super) session: Option<Session>,
+    pub(super) session: Option<Resync>,
     pub(super) intake: Intake,
     pub(super) settling: Option<Settling>,
     pub(super) resting: Resting,

@@ -14,7 +14,7 @@ use dfs_common::{ChunkId, ChunkVersion, Epoch, Error, Level, SessionId, StorageI
 
 use super::effect::{Effect, Message, StoreWork, Then};
 use super::refusal::Refusal;
-use super::session::Session;
+use super::session::Resync;
 use super::state::{Asker, Purpose, ReplicaCore, Role, Successor, SyncJob, Tombstones};
 use super::types::{Answer, Now, Sender, StoreView, Ticket, WaiterId};
 
@@ -170,7 +170,7 @@ impl ReplicaCore {
             Role::Serving {
                 successor: Successor::Syncing(_),
                 ..
-            } => self.session.as_ref().is_some_and(Session::wants_syncs),
+            } => self.session.as_ref().is_some_and(Resync::wants_syncs),
             _ => false,
         };
         if forward {

@@ -22,7 +22,7 @@ const FORWARD_RETRIES: Backoff = Backoff::new(Duration::from_millis(10), Duratio
 
 /// The position of a mutation in its chunk's history.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct Position {
     before: ChunkVersion,
     version: ChunkVersion,
     stamp: HybridClock,
@@ -30,7 +30,7 @@ pub(super) struct Place {
     everywhere: bool,
 }
 
-impl Place {
+impl Position {
     pub(super) const fn of(forward: &ForwardRequest) -> Self {
         Self {
             before: forward.before,
@@ -106,7 +106,7 @@ impl ReplicaCore {
         let everywhere = self.end_rest(now);
         let queue = self.queues.entry(request.chunk).or_default();
         let before = queue.latest(request.chunk, store);
-        let place = Place {
+        let place = Position {
             before,
             version: before.successor(epoch),
             stamp: queue.stamp(request.chunk, store).tick(now.wall),
@@ -115,8 +115,8 @@ impl ReplicaCore {
         self.stage(request, payload, place, waiter);
     }
 
-    pub(super) fn stage(&mut self, mut request: MutateRequest, payload: Bytes, place: Place, waiter: Waiter) {
-        let Place {
+    pub(super) fn stage(&mut self, mut request: MutateRequest, payload: Bytes, place: Position, waiter: Waiter) {
+        let Position {
             before,
             version,
             stamp,
@@ -298,7 +298,7 @@ impl ReplicaCore {
                 if due {
                     self.send(chunk, version, 0);
                 }
-                self.intake.settle(chunk, version);
+                self.intake.note_applied(chunk, version);
                 self.copy_if_ready(chunk);
                 self.pump(chunk);
                 self.commit(now, chunk, store);

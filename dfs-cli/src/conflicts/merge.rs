@@ -40,8 +40,8 @@ pub(super) async fn run(
             () = stop.cancelled() => Err(interrupted(id)),
             merged = work => merged,
         }?;
-        let settled = client.resolve_merged(&versions, &mut result, by).await;
-        settled.map_err(Failure::plain)
+        let resolved = client.resolve_merged(&versions, &mut result, by).await;
+        resolved.map_err(Failure::plain)
     }
     .await;
     let closed = directory.close().context("cannot remove the temporary directory");

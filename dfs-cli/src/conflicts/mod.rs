@@ -1,4 +1,4 @@
-//! `dfs conflicts`: lists and settles conflicts between two versions of a file.
+//! `dfs conflicts`: lists and resolves conflicts between two versions of a file.
 //!
 //! Listing needs no keys and uses the admin connection. Resolving reads and writes files, so it
 //! needs a client of its own.
@@ -19,14 +19,14 @@ use crate::status;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Listed {
     All,
-    Unsettled,
+    Unresolved,
 }
 
 pub(crate) fn run(verb: &ConflictsVerb) -> Outcome {
     let format = |json: bool, show: &ShowArgs| if json { Format::Json } else { show.output };
     match verb {
         ConflictsVerb::List { all, json, show } => {
-            let listed = if *all { Listed::All } else { Listed::Unsettled };
+            let listed = if *all { Listed::All } else { Listed::Unresolved };
             block_on(list(listed, format(*json, show), &show.cluster))
         }
         ConflictsVerb::Show { id, json, show } => {
@@ -41,7 +41,7 @@ async fn list(which: Listed, format: Format, cluster: &ClusterArgs) -> Outcome {
     let listed = client.conflicts().await;
     client.close().await;
     let mut listed = listed?;
-    listed.retain(|entry| which == Listed::All || !entry.conflict.state.is_settled());
+    listed.retain(|entry| which == Listed::All || !entry.conflict.state.is_resolved());
     let views: Vec<_> = listed.iter().map(|entry| view::view(entry, None)).collect();
     output::print(format, &views, || {
         for line in view::list_lines(&views) {

@@ -1,5 +1,5 @@
-//! `dfs conflicts resolve`: settles one conflict as the caller chooses, or every open one according
-//! to its file's policy.
+//! `dfs conflicts resolve`: resolves one conflict as the caller chooses, or every open one
+//! according to its file's policy.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -87,7 +87,7 @@ pub(super) fn run(arguments: &ResolveArgs) -> Outcome {
     })
 }
 
-/// Who settles the conflict: the person, even behind sudo, and the machine.
+/// Who resolves the conflict: the person, even behind sudo, and the machine.
 fn who() -> String {
     let named = |variable| std::env::var(variable).ok().filter(|name| !name.is_empty());
     let user = named("SUDO_USER").or_else(|| named("USER"));
@@ -142,7 +142,7 @@ impl Resolver {
         }
     }
 
-    /// Settles every open conflict. The message about one that stays open is repeated only when it
+    /// Resolves every open conflict. The message about one that stays open is repeated only when it
     /// changes.
     async fn all(&self, run: Option<&str>, said: &mut BTreeMap<ConflictId, String>) -> Outcome {
         let mut entries = self.client.conflicts().await?;
@@ -164,7 +164,7 @@ impl Resolver {
             };
             match resolved {
                 Ok(line) => output::line(&line),
-                // A mount settled it first.
+                // A mount resolved it first.
                 Err(_) if self.is_over(entry).await => {}
                 Err(failure) => {
                     code = Code::Failed;
@@ -182,7 +182,7 @@ impl Resolver {
     async fn is_over(&self, entry: &ConflictEntry) -> bool {
         let inode = entry.conflict.inode;
         let now = self.client.conflict(inode, entry.conflict.id).await;
-        now.is_ok_and(|now| now.conflict.state.is_settled())
+        now.is_ok_and(|now| now.conflict.state.is_resolved())
     }
 
     async fn by_policy(&self, entry: &ConflictEntry, run: Option<&str>) -> Outcome<String> {

@@ -2,7 +2,7 @@
 
 use dfs_common::conflict::ConflictEntry;
 use dfs_common::units::BLOCK_SIZE_BYTES;
-use dfs_common::{ChunkVector, ConflictPolicy, ConflictState, HybridClock, Layout, Settlement};
+use dfs_common::{ChunkVector, ConflictPolicy, ConflictState, HybridClock, Layout, Resolution};
 use serde::Serialize;
 
 use crate::names::storage_name;
@@ -29,7 +29,7 @@ pub(super) struct ConflictView {
     /// chunk size unknown.
     ranges_of: &'static str,
     ranges: Vec<RangeView>,
-    settled: Option<SettledView>,
+    settled: Option<ResolutionView>,
     next: String,
 }
 
@@ -50,8 +50,8 @@ struct RangeView {
 }
 
 #[derive(Debug, Serialize)]
-struct SettledView {
-    how: Settlement,
+struct ResolutionView {
+    how: Resolution,
     by: String,
     at: String,
 }
@@ -93,7 +93,7 @@ pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictVi
         .collect();
     let settled = match &conflict.state {
         ConflictState::Found | ConflictState::Open => None,
-        ConflictState::Settled { at, how, by } => Some(SettledView {
+        ConflictState::Resolved { at, how, by } => Some(ResolutionView {
             how: *how,
             by: by.clone(),
             at: utc(*at),
@@ -107,7 +107,7 @@ pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictVi
         state: match conflict.state {
             ConflictState::Found => "found",
             ConflictState::Open => "open",
-            ConflictState::Settled { .. } => "settled",
+            ConflictState::Resolved { .. } => "settled",
         },
         found: utc(conflict.found_at),
         differing_bytes: ranges.iter().map(|range| range.length).sum(),
@@ -128,7 +128,7 @@ fn next(entry: &ConflictEntry) -> String {
     let id = entry.conflict.id;
     let by_hand = format!("dfs conflicts resolve {id} --keep current|other|both");
     match (&entry.conflict.state, entry.conflict.policy) {
-        (ConflictState::Settled { .. }, _) => "nothing: it is settled".into(),
+        (ConflictState::Resolved { .. }, _) => "nothing: it is settled".into(),
         _ if entry.path.is_none() => "nothing: the file is gone".into(),
         (ConflictState::Found, _) => "wait: the other version is still being copied".into(),
         (ConflictState::Open, ConflictPolicy::KeepBoth) => {
@@ -250,9 +250,9 @@ mod tests {
     }
 
     fn settled() -> ConflictState {
-        ConflictState::Settled {
+        ConflictState::Resolved {
             at: Timestamp::from_parts(0, 0),
-            how: Settlement::Both,
+            how: Resolution::Both,
             by: "mount host:/mnt".into(),
         }
     }

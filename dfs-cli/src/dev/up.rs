@@ -76,7 +76,7 @@ pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, meta: Option<u32>, 
     cluster.remember_mount_point(&mount_point)?;
     cluster.assign_metrics(&cluster.names())?;
     let mut started = Started::default();
-    match bring_up(&cluster, &mount_point, &mut started) {
+    match start_cluster(&cluster, &mount_point, &mut started) {
         Ok(health) => {
             known::remember(&directory);
             report(&cluster, health)
@@ -226,7 +226,7 @@ fn node_failed(cluster: &DevCluster, name: &str, what: &str) -> Failure {
     Failure::new(format!("{name} {what}; its log: {}", path.display()))
 }
 
-fn bring_up(cluster: &DevCluster, mount_point: &Path, started: &mut Started) -> Outcome<Health> {
+fn start_cluster(cluster: &DevCluster, mount_point: &Path, started: &mut Started) -> Outcome<Health> {
     let start = Instant::now();
     for node in &cluster.nodes {
         let (child, process) = start_node(cluster, node)?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dfs_planner::{Effect, Loss, Part, STORAGE, Stop};
+use dfs_planner::{Impact, Loss, Part, STORAGE, Stop};
 
 use super::text::{WIDTH, add_row, names};
 use crate::output::{self, Table};
@@ -41,7 +41,7 @@ pub(crate) fn print(losses: &[Loss], rack: &str, chains: usize) {
 
 /// `writes on 4 of 6 chains; A; B, which needs A`.
 pub(crate) fn describe(stops: &[Stop], chains: usize) -> String {
-    let mut by_effect: BTreeMap<Effect, usize> = BTreeMap::new();
+    let mut by_effect: BTreeMap<Impact, usize> = BTreeMap::new();
     let mut parts = Vec::new();
     let metadata_halts = stops.iter().any(|stop| stop.part == Part::Metadata);
     if metadata_halts {
@@ -60,9 +60,9 @@ pub(crate) fn describe(stops: &[Stop], chains: usize) -> String {
     if !metadata_halts {
         let of_chains = by_effect.iter().rev().map(|(effect, count)| {
             let what = match effect {
-                Effect::WritesWait if by_effect.len() > 1 => "only writes",
-                Effect::WritesWait => "writes",
-                Effect::Unreadable | Effect::Halts => "reads and writes",
+                Impact::WritesWait if by_effect.len() > 1 => "only writes",
+                Impact::WritesWait => "writes",
+                Impact::Unreadable | Impact::Halts => "reads and writes",
             };
             format!("{what} on {count} of {chains} chains")
         });
@@ -86,18 +86,18 @@ mod tests {
         };
         let service = |name: &str| Part::Service(name.to_owned());
         let mut stops = vec![
-            stop(Part::Chain(ChainId(1)), Effect::WritesWait, None),
-            stop(Part::Chain(ChainId(2)), Effect::Unreadable, None),
-            stop(Part::Chain(ChainId(4)), Effect::WritesWait, None),
-            stop(service("Mail"), Effect::Halts, None),
-            stop(service("Shop"), Effect::Unreadable, Some(STORAGE)),
+            stop(Part::Chain(ChainId(1)), Impact::WritesWait, None),
+            stop(Part::Chain(ChainId(2)), Impact::Unreadable, None),
+            stop(Part::Chain(ChainId(4)), Impact::WritesWait, None),
+            stop(service("Mail"), Impact::Halts, None),
+            stop(service("Shop"), Impact::Unreadable, Some(STORAGE)),
         ];
         assert_eq!(
             describe(&stops, 6),
             "reads and writes on 1 of 6 chains; only writes on 2 of 6 chains; Mail; Shop, which needs dfs-storage"
         );
-        stops.push(stop(Part::Metadata, Effect::Halts, None));
-        stops.push(stop(service(STORAGE), Effect::Halts, Some("dfs-meta")));
+        stops.push(stop(Part::Metadata, Impact::Halts, None));
+        stops.push(stop(service(STORAGE), Impact::Halts, Some("dfs-meta")));
         let all = "the metadata group, and with it all reads and writes; Mail; Shop, which needs dfs-storage";
         assert_eq!(describe(&stops, 6), all);
     }

@@ -7,13 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Epoch, Error, ErrorCode, Result, RetryClass, StorageId};
+use dfs_file::retry::{self, Step};
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::members::{Ask, Member, Target, members};
 use super::reason::Reason;
 use super::{Answered, Chunks};
-use crate::retry::{self, Step};
 use crate::routing::epoch_changed;
 
 /// How long one replica may take to answer. It may have to wait for a pending write or a slow disk.

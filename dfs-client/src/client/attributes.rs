@@ -6,11 +6,11 @@ use dfs_common::wire::namespace::{
     Attributes, Caller, NamespaceAnswer, NamespaceOp, NamespaceRead, SetAttributes, StatFs,
 };
 use dfs_common::{FileHandleId, InodeId, Result};
+use dfs_file::pending::CommitReason;
 use tokio::time::Instant;
 
 use super::opening::start_opening;
 use super::{Client, detached};
-use crate::data::pending::CommitReason;
 use crate::meta::{KernelCache, Showing, mismatch};
 use crate::options::OpenMode;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use dfs_common::{ClusterId, Error, Result};
 use dfs_crypto::nonce::NonceSource;
 use dfs_net::{BoxFuture, Endpoint};
-use dfs_tasks::{keep, panic_if_told};
+use dfs_tasks::{keep, panic_if_requested};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -16,7 +16,7 @@ use crate::conflicts::watch::keep_both;
 use crate::keys::Keys;
 use crate::meta::{Introduction, Leader, LeaderSearch, Session};
 use crate::mount::{Bounds, Mount};
-use crate::network::{Network, Transport, local_address};
+use crate::network::{ClientNetwork, Transport, local_address};
 use crate::options::ClientOptions;
 use crate::routing::RoutingCache;
 
@@ -37,7 +37,7 @@ impl Client {
         let endpoint = Endpoint::bind(&options.credentials, listen)
             .await
             .map_err(Error::from)?;
-        Self::connect_by(options, cluster, Network::new(endpoint), deadline).await
+        Self::connect_by(options, cluster, ClientNetwork::new(endpoint), deadline).await
     }
 
     /// Like [`Client::connect`], over a cluster in memory, for tests. Uses neither `listen` nor the
@@ -46,13 +46,13 @@ impl Client {
     pub async fn connect_over(options: ClientOptions, transport: Arc<dyn Transport>) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
-        Self::connect_by(options, cluster, Network::over(transport), deadline).await
+        Self::connect_by(options, cluster, ClientNetwork::over(transport), deadline).await
     }
 
     fn connect_by(
         options: ClientOptions,
         cluster: ClusterId,
-        network: Network,
+        network: ClientNetwork,
         deadline: Instant,
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(Self::open_session(options, cluster, network, deadline))
@@ -61,7 +61,7 @@ impl Client {
     async fn open_session(
         options: ClientOptions,
         cluster: ClusterId,
-        network: Network,
+        network: ClientNetwork,
         deadline: Instant,
     ) -> Result<Self> {
         let search = LeaderSearch::new(options.config.meta_addresses());
@@ -152,7 +152,7 @@ async fn tend(mount: Arc<Mount>, stop: CancellationToken) {
             biased;
             () = stop.cancelled() => return,
             _ = ticker.tick() => {
-                panic_if_told("mount");
+                panic_if_requested("mount");
                 mount.tend();
                 if round.is_multiple_of(ROUNDS_TO_RETURN) {
                     mount.return_idle_leases();

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp, NewKey, NewMode};
 use dfs_common::{FileHandleId, InodeId, Result, ValidName};
+use dfs_file::pending::CommitReason;
 use tokio::time::Instant;
 
 use super::{Client, detached};
-use crate::data::pending::CommitReason;
 use crate::data::reason::Reason;
 use crate::data::state::FileState;
 use crate::meta::{SYSTEM, mismatch};
@@ -17,7 +17,7 @@ use crate::options::{IfExists, OpenMode};
 
 /// How long an open waits for this mount's unreported writes to be committed, which makes the
 /// length certain.
-const SETTLE_PATIENCE: Duration = Duration::from_secs(3);
+const COMMIT_PATIENCE: Duration = Duration::from_secs(3);
 
 /// Whether a create has made its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Client {
         if mode.write {
             mount.check_not_running(&attributes).await?;
         }
-        settle_length(mount, &file, deadline).await;
+        commit_length(mount, &file, deadline).await;
         attributes = file.inner.lock().view(&attributes);
         // An empty file too: its times change, and other mounts may have sent data that they have
         // not committed yet.
@@ -147,7 +147,7 @@ impl Client {
             let mut inner = file.inner.lock();
             inner.foreign_durable = inner.unvouched;
         } else {
-            settle_length(mount, &file, mount.deadline()).await;
+            commit_length(mount, &file, mount.deadline()).await;
         }
         opening.armed = false;
         let view = file.inner.lock().view(&attributes);
@@ -199,15 +199,15 @@ pub(super) async fn start_opening(
 
 /// If a file was truncated since this mount wrote to it, its length depends on which of the mount's
 /// unreported writes survived. Finds that out. Must be called before the length is shown.
-async fn settle_length(mount: &Arc<Mount>, file: &Arc<FileState>, deadline: Instant) {
+async fn commit_length(mount: &Arc<Mount>, file: &Arc<FileState>, deadline: Instant) {
     if !file.inner.lock().may_be_cut() {
         return;
     }
     let (mount, file) = (Arc::clone(mount), Arc::clone(file));
     let inode = file.inode;
-    let deadline = deadline.min(Instant::now() + SETTLE_PATIENCE);
-    let told = detached(async move { mount.commit(&file, CommitReason::Passing, None, deadline).await });
-    if let Err(error) = told.await {
+    let deadline = deadline.min(Instant::now() + COMMIT_PATIENCE);
+    let reported = detached(async move { mount.commit(&file, CommitReason::Passing, None, deadline).await });
+    if let Err(error) = reported.await {
         tracing::debug!(inode = inode.0, "it is opened before its length is certain: {error}");
     }
 }

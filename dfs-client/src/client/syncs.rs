@@ -19,8 +19,8 @@ impl Client {
         let handle = self.mount().leased_handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
-        let settled = file.inner.lock().is_quiet();
-        let outcome = if settled {
+        let is_quiet = file.inner.lock().is_quiet();
+        let outcome = if is_quiet {
             Ok(())
         } else {
             detached(async move { mount.flush(&file, mount.deadline()).await }).await
@@ -36,8 +36,8 @@ impl Client {
             Err(error) => return Some(Err(error)),
         };
         self.mount().forget_foreseen();
-        let settled = handle.file.inner.lock().is_quiet();
-        settled.then(|| late_error(self.mount(), &handle, &mut handle.closed.lock()))
+        let is_quiet = handle.file.inner.lock().is_quiet();
+        is_quiet.then(|| late_error(self.mount(), &handle, &mut handle.closed.lock()))
     }
 
     /// What was written survives a power loss of every node, within the bounds of the file's level.
@@ -75,7 +75,7 @@ impl Client {
     pub fn open_directory(&self, inode: InodeId) -> OpenDirectory {
         OpenDirectory {
             inode,
-            told: Mutex::new(self.mount().session.open_handle(inode)),
+            reported: Mutex::new(self.mount().session.open_handle(inode)),
         }
     }
 
@@ -87,8 +87,8 @@ impl Client {
     /// for each handle.
     pub async fn fsync_directory(&self, directory: &OpenDirectory) -> Result<()> {
         let session = &self.mount().session;
-        session.settled(self.mount().deadline()).await?;
-        session.refused(directory.inode, &mut directory.told.lock())
+        session.wait_reported(self.mount().deadline()).await?;
+        session.refused(directory.inode, &mut directory.reported.lock())
     }
 }
 

@@ -1,10 +1,10 @@
-//! Lists conflicts, and settles them.
+//! Lists conflicts, and resolves them.
 
 use std::time::Duration;
 
 use dfs_common::conflict::ConflictEntry;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{Conflict, ConflictId, ConflictState, ErrorCode, InodeId, Result, Settlement};
+use dfs_common::{Conflict, ConflictId, ConflictState, ErrorCode, InodeId, Resolution, Result};
 use tokio::time::Instant;
 
 use super::reason::or_gone;
@@ -17,8 +17,8 @@ pub(super) const PAGE: u32 = 64;
 /// Where a page ended.
 pub(super) type Cursor = Option<(InodeId, ConflictId)>;
 
-fn is_settled(state: &ConflictState, as_what: Settlement) -> bool {
-    matches!(state, ConflictState::Settled { how, .. } if *how == as_what)
+fn is_resolved(state: &ConflictState, as_what: Resolution) -> bool {
+    matches!(state, ConflictState::Resolved { how, .. } if *how == as_what)
 }
 
 fn cursor(conflict: &Conflict) -> (InodeId, ConflictId) {
@@ -56,7 +56,7 @@ pub(super) async fn page(
     }
 }
 
-/// All conflicts, open or settled, ordered by file.
+/// All conflicts, open or resolved, ordered by file.
 pub(crate) async fn every(leader: &Leader, paths: Paths, page_deadline: Duration) -> Result<Vec<ConflictEntry>> {
     let mut all = Vec::new();
     let mut after = None;
@@ -71,7 +71,7 @@ pub(crate) async fn every(leader: &Leader, paths: Paths, page_deadline: Duration
 }
 
 impl Client {
-    /// Every conflict that is remembered, open or settled, ordered by file and without the files'
+    /// Every conflict that is remembered, open or resolved, ordered by file and without the files'
     /// paths.
     ///
     /// # Errors
@@ -97,14 +97,14 @@ impl Client {
         entry.ok_or_else(|| or_gone(id)(ErrorCode::NotFound.into()))
     }
 
-    /// Settles a conflict. The group then drops the other version's blocks, so what was chosen must
-    /// be durable before.
+    /// Records a resolution. The group then drops the other version's blocks, so what was chosen
+    /// must be durable before.
     ///
     /// # Errors
     /// `NotFound` if the file is gone. Otherwise the group's reason, for example that the conflict
-    /// is settled already.
-    pub async fn settle(&self, inode: InodeId, id: ConflictId, how: Settlement, by: &str) -> Result<()> {
-        let request = MetaRequest::SettleConflict {
+    /// is resolved already.
+    pub async fn record_resolution(&self, inode: InodeId, id: ConflictId, how: Resolution, by: &str) -> Result<()> {
+        let request = MetaRequest::ResolveConflict {
             inode,
             conflict: id,
             how,
@@ -116,10 +116,10 @@ impl Client {
         match answer.map_err(or_gone(id)) {
             Ok(MetaResponse::Administered) => Ok(()),
             Ok(_) => Err(mismatch()),
-            // Somebody else may have settled it the same way, or this request took effect and its
+            // Somebody else may have resolved it the same way, or this request took effect and its
             // answer was lost.
             Err(error) => match self.one(inode, id, Paths::Omitted).await {
-                Ok(entry) if is_settled(&entry.conflict.state, how) => Ok(()),
+                Ok(entry) if is_resolved(&entry.conflict.state, how) => Ok(()),
                 _ => Err(error),
             },
         }

@@ -3,16 +3,16 @@
 use std::io;
 
 use dfs_common::conflict::ConflictEntry;
-use dfs_common::{ConflictId, ConflictState, Error, ErrorCode, InodeId, Result, Settlement};
+use dfs_common::{ConflictId, ConflictState, Error, ErrorCode, InodeId, Resolution, Result};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Reason {
     #[error("conflict {0}: the other version is still being copied; try again in a moment")]
     NotSafeYet(ConflictId),
     #[error("conflict {id} is settled already: {how}, by {by}; see: dfs conflicts show {id}")]
-    Settled {
+    Resolved {
         id: ConflictId,
-        how: Settlement,
+        how: Resolution,
         by: String,
     },
     #[error("the file of conflict {0} is gone: nothing is left to do")]
@@ -41,7 +41,7 @@ impl dfs_common::Reason for Reason {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NotSafeYet(_) | Self::WrittenMeanwhile { .. } | Self::Moved { .. } => ErrorCode::Busy,
-            Self::Settled { .. } | Self::NotRegular(_) => ErrorCode::InvalidArgument,
+            Self::Resolved { .. } | Self::NotRegular(_) => ErrorCode::InvalidArgument,
             Self::Gone(_) => ErrorCode::NotFound,
             Self::OtherVersionLost(_) => ErrorCode::Corrupt,
             Self::NoSuchBlocks(_) => ErrorCode::BadMessage,
@@ -52,14 +52,14 @@ impl dfs_common::Reason for Reason {
 }
 
 /// # Errors
-/// `Busy` if the other version is not safe yet, `InvalidArgument` if the conflict is settled
+/// `Busy` if the other version is not safe yet, `InvalidArgument` if the conflict is resolved
 /// already.
 pub(super) fn check_open(entry: &ConflictEntry) -> Result<()> {
     let id = entry.conflict.id;
     match &entry.conflict.state {
         ConflictState::Open => Ok(()),
         ConflictState::Found => Err(Reason::NotSafeYet(id).into()),
-        ConflictState::Settled { how, by, .. } => Err(Reason::Settled {
+        ConflictState::Resolved { how, by, .. } => Err(Reason::Resolved {
             id,
             how: *how,
             by: by.clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dfs_common::conflict::ConflictEntry;
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp, SetAttributes};
-use dfs_common::{CutKind, ErrorCode, FileHandleId, Result, Settlement};
+use dfs_common::{CutKind, ErrorCode, FileHandleId, Resolution, Result};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::listing::Paths;
@@ -28,7 +28,7 @@ pub enum Choice {
 }
 
 impl Client {
-    /// Carries out the choice, makes it durable, and settles the conflict. For [`Choice::Both`] it
+    /// Carries out the choice, makes it durable, and resolves the conflict. For [`Choice::Both`] it
     /// returns the path of the new file, or `None` if the two versions are the same and need no
     /// other file.
     ///
@@ -41,16 +41,16 @@ impl Client {
             Choice::Current => {
                 // Also while the other version is still being copied, since the node that copies it
                 // may never return.
-                if entry.conflict.state.is_settled() {
+                if entry.conflict.state.is_resolved() {
                     check_open(entry)?;
                 }
                 entry.path.as_ref().ok_or(Reason::Gone(id))?;
-                (None, Settlement::Current)
+                (None, Resolution::Current)
             }
             Choice::Other => {
                 let versions = self.versions(entry).await?;
                 self.put_other(&versions).await.map_err(or_gone(id))?;
-                (None, Settlement::Other)
+                (None, Resolution::Other)
             }
             Choice::Both => {
                 let versions = self.versions(entry).await?;
@@ -61,18 +61,18 @@ impl Client {
                     .await
                     .map_err(or_gone(id))?
                 {
-                    (None, Settlement::Current)
+                    (None, Resolution::Current)
                 } else {
                     let sibling = self.make_sibling(&versions).await.map_err(or_gone(id))?;
-                    (Some(sibling), Settlement::Both)
+                    (Some(sibling), Resolution::Both)
                 }
             }
         };
-        self.settle(inode, id, how, by).await?;
+        self.record_resolution(inode, id, how, by).await?;
         Ok(sibling)
     }
 
-    /// Replaces the file with what a program made of the two versions, and settles the conflict.
+    /// Replaces the file with what a program made of the two versions, and resolves the conflict.
     ///
     /// # Errors
     /// `Busy`: the file was written after the versions were read, so they must be merged again.
@@ -86,7 +86,7 @@ impl Client {
         let (inode, id) = (versions.inode(), versions.id());
         check_open(&self.one(inode, id, Paths::Omitted).await?)?;
         self.replace(versions, content).await.map_err(or_gone(id))?;
-        self.settle(inode, id, Settlement::Application, by).await
+        self.record_resolution(inode, id, Resolution::Application, by).await
     }
 
     /// Writes the other version's blocks to the file. If they determine where the file ends, its

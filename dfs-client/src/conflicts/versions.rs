@@ -82,7 +82,7 @@ impl Client {
     ///
     /// # Errors
     /// `NotFound`: the file is gone, and the conflict with it. `Busy`: the conflict cannot be
-    /// decided yet. `InvalidArgument`: it is settled already. `Corrupt`: no block of the other
+    /// decided yet. `InvalidArgument`: it is resolved already. `Corrupt`: no block of the other
     /// version exists.
     pub async fn versions(&self, entry: &ConflictEntry) -> Result<Versions> {
         let conflict = &entry.conflict;

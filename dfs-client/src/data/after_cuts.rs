@@ -6,11 +6,11 @@ use std::ops::Range;
 
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Result};
+use dfs_file::acknowledged::Entry;
+use dfs_file::blocks::plan;
+use dfs_file::fate::uncovered;
 use tokio::time::Instant;
 
-use super::acknowledged::Entry;
-use super::blocks::plan;
-use super::fate::uncovered;
 use super::reason::Reason;
 use super::state::FileState;
 use crate::mount::Mount;

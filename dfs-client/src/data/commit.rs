@@ -9,12 +9,13 @@ use dfs_common::wire::namespace::{
     Attributes, Caller, NamespaceChange, NamespaceOp, SetAttributes, SetTime, WriteCommit,
 };
 use dfs_common::{CutEpoch, Error, ErrorCode, Hold, InodeId, Result, Timestamp};
+use dfs_file::dirty::FLUSH_AGE_MS;
+use dfs_file::pending::{CommitReason, GrowingFile, Lengths};
+use dfs_file::state::{FileCore, cut_of};
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
-use super::dirty::FLUSH_AGE_MS;
-use super::pending::{CommitReason, Growth, Lengths};
-use super::state::{FileState, Inner, cut_of};
+use super::state::FileState;
 use super::waiting::timeout;
 use crate::meta::{Buffers, SYSTEM};
 use crate::mount::Mount;
@@ -27,8 +28,8 @@ struct Sent {
     deferred_atime: Option<Timestamp>,
     last_write_at: Timestamp,
     /// The growth that the group knew of before, and the one that it knows of afterwards.
-    was: Option<Growth>,
-    next: Option<Growth>,
+    was: Option<GrowingFile>,
+    next: Option<GrowingFile>,
     /// The newest acknowledged write, and the truncation epoch.
     newest: u64,
     cut: CutEpoch,
@@ -37,15 +38,15 @@ struct Sent {
 }
 
 impl Sent {
-    fn begin(inner: &mut Inner, reason: CommitReason, holds: Option<Hold>) -> Self {
-        let next = inner.growth_after(reason, holds);
+    fn begin(inner: &mut FileCore, reason: CommitReason, holds: Option<Hold>) -> Self {
+        let next = inner.growing_after(reason, holds);
         let pending = inner
             .commit(Lengths::after(next))
             .or_else(|| inner.final_commit(reason));
-        let was = inner.growth;
+        let was = inner.growing;
         if pending.is_some() && next.is_none() {
             // From here on no fsync may rely on the growth that this commit ends.
-            inner.growth = None;
+            inner.growing = None;
         }
         let cut = inner.cut();
         let (commit, number) = pending.map_or((None, 0), |(commit, number)| (Some(commit), number));
@@ -80,27 +81,27 @@ impl Sent {
         }
     }
 
-    fn succeeded(&self, inner: &mut Inner, began_ms: u64) {
+    fn succeeded(&self, inner: &mut FileCore, began_ms: u64) {
         let end = self.commit.and_then(|commit| commit.extend_to_bytes).unwrap_or(0);
         inner.kept.committed((self.newest, end), self.cut);
         inner.commit_done(self.number, began_ms);
-        if self.commit.is_some() && inner.growth.is_none() {
-            inner.growth = self.next;
+        if self.commit.is_some() && inner.growing.is_none() {
+            inner.growing = self.next;
         }
     }
 
-    fn failed(&self, inner: &mut Inner, began_ms: u64, error: &Error) {
+    fn failed(&self, inner: &mut FileCore, began_ms: u64, error: &Error) {
         // Unless a newer one has replaced it.
         inner.deferred_atime = inner.deferred_atime.or(self.deferred_atime);
         if let Some(was) = self.was {
-            inner.growth_uncertain(was);
+            inner.doubt_growing(was);
         }
         // A commit that can never succeed must not stay pending forever.
         if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) {
             inner.commit_done(self.number, began_ms);
             inner.kept.forget_lengths(u64::MAX);
             inner.deferred_atime = None;
-            inner.growth = None;
+            inner.growing = None;
         }
     }
 }
@@ -168,7 +169,7 @@ impl Mount {
                 // The hold has ended, and the group has found the length. The rest is committed as
                 // usual.
                 Err(error) if error.code == ErrorCode::HoldLost => {
-                    self.lose_growth(file, deadline).await?;
+                    self.stop_growing(file, deadline).await?;
                     reason = CommitReason::Last;
                 }
                 // Another mount has cut the file since the data was written, so some of it may be
@@ -181,16 +182,16 @@ impl Mount {
         }
     }
 
-    async fn lose_growth(&self, file: &FileState, deadline: Instant) -> Result<()> {
-        if file.inner.lock().growth.is_none() {
+    async fn stop_growing(&self, file: &FileState, deadline: Instant) -> Result<()> {
+        if file.inner.lock().growing.is_none() {
             return Ok(());
         }
         let fresh = self.fetch_attributes(file.inode, deadline).await;
         let mut inner = file.inner.lock();
         match fresh {
-            Ok(fresh) => inner.growth_lost(&fresh),
+            Ok(fresh) => inner.hold_lost(&fresh),
             // The file was removed, so nothing is left to commit.
-            Err(error) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => inner.growth = None,
+            Err(error) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => inner.growing = None,
             Err(error) => return Err(error),
         }
         Ok(())
@@ -211,7 +212,7 @@ impl Mount {
         };
         let began_ms = self.now_ms();
         // A promised length must not overwrite what others did after the hold was lost.
-        let within = sent.was.or(sent.next).map(|growth| growth.hold);
+        let within = sent.was.or(sent.next).map(|growing| growing.hold);
         let outcome = self.session.change_within(within, caller, op, deadline).await;
         let mut inner = file.inner.lock();
         match outcome {
@@ -250,11 +251,11 @@ impl Mount {
             // the group has received the length or found it in the chunks.
             let expired = self.check_session(file).is_err();
             let mut inner = file.inner.lock();
-            if inner.opens == 0 && inner.dirty.is_empty() && (expired || inner.growth.is_none()) {
+            if inner.opens == 0 && inner.dirty.is_empty() && (expired || inner.growing.is_none()) {
                 inner.pending = None;
                 inner.kept.forget_lengths(u64::MAX);
                 inner.deferred_atime = None;
-                inner.growth = None;
+                inner.growing = None;
             }
         }
         self.forget_if_idle(file);
@@ -276,13 +277,13 @@ impl Mount {
     pub(crate) fn tend(self: &Arc<Self>) {
         let now_ms = self.now_ms();
         self.sync_old();
-        for file in self.unsettled() {
+        for file in self.busy_files() {
             self.kick(&file, FLUSH_AGE_MS);
             let (due, closed, expired) = {
                 let inner = file.inner.lock();
                 let closed = inner.opens == 0;
                 let due = if closed {
-                    inner.growth.is_some()
+                    inner.growing.is_some()
                 } else {
                     inner.is_commit_due(now_ms)
                 };
@@ -301,9 +302,9 @@ impl Mount {
 }
 
 impl Buffers for Mount {
-    async fn tell_all(self: &Arc<Self>, deadline: Instant) {
-        for file in self.unsettled() {
-            if file.inner.lock().growth.is_none() {
+    async fn report_all(self: &Arc<Self>, deadline: Instant) {
+        for file in self.busy_files() {
+            if file.inner.lock().growing.is_none() {
                 continue;
             }
             if let Err(error) = self.commit(&file, CommitReason::Last, None, deadline).await {
@@ -316,12 +317,12 @@ impl Buffers for Mount {
     }
 
     fn written(&self) -> Vec<InodeId> {
-        self.unsettled().iter().map(|file| file.inode).collect()
+        self.busy_files().iter().map(|file| file.inode).collect()
     }
 
     fn has_growing(&self) -> bool {
         let open: Vec<_> = self.files.lock().open.values().cloned().collect();
-        open.iter().any(|file| file.inner.lock().growth.is_some())
+        open.iter().any(|file| file.inner.lock().growing.is_some())
     }
 
     async fn lease_held(self: &Arc<Self>) {
@@ -334,7 +335,7 @@ impl Buffers for Mount {
 
     fn leases_ended(self: &Arc<Self>) {
         self.watch_open_files();
-        self.tell_of_programs();
+        self.report_programs();
     }
 
     fn write_back(self: &Arc<Self>, run: LeaseRun, recall: WriteRecall) {

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::allowances::{Allowance, State};
 use super::reason::Reason;
-use super::state::{FileState, Inner};
+use super::state::FileState;
 use super::waiting::timeout;
 use crate::mount::Mount;
 
@@ -39,28 +39,6 @@ impl Drop for Drawn<'_> {
         if let Some(file) = self.0 {
             file.inner.lock().draws.finish();
         }
-    }
-}
-
-impl Inner {
-    /// The length up to which the file has drawn room.
-    fn drawn_to(&self) -> u64 {
-        self.length().max(self.draws.end())
-    }
-
-    /// What the group has not counted yet.
-    fn unreported_growth(&self) -> u64 {
-        self.drawn_to().saturating_sub(self.attributes.length_bytes)
-    }
-
-    /// Where a write ends. `None`: at the end of the file.
-    fn end_of(&self, offset: Option<u64>, bytes: u64) -> u64 {
-        offset.unwrap_or_else(|| self.drawn_to()).saturating_add(bytes)
-    }
-
-    /// Whether the file may become this long without drawing more.
-    pub(super) fn has_room_to(&self, volume: VolumeId, end: u64) -> bool {
-        volume == VolumeId::DEFAULT || end <= self.drawn_to()
     }
 }
 
@@ -123,14 +101,14 @@ impl Mount {
         if end > file.layout.max_length_bytes() {
             return Err(Reason::TooLong { inode: file.inode, end }.into());
         }
-        let growth = end.saturating_sub(inner.drawn_to());
-        if growth > 0 {
+        let growing = end.saturating_sub(inner.drawn_to());
+        if growing > 0 {
             let mut state = allowance.state.lock();
-            if state.session != Some(self.session.id()) || state.left < growth {
+            if state.session != Some(self.session.id()) || state.left < growing {
                 return Ok(None);
             }
-            state.left -= growth;
-            state.drawn = state.drawn.saturating_add(growth);
+            state.left -= growing;
+            state.drawn = state.drawn.saturating_add(growing);
         }
         inner.draws.begin(end);
         drop(inner);
@@ -152,7 +130,7 @@ impl Mount {
             let files = self.files.lock();
             let in_volume = files.open.values().filter(|file| file.volume == volume);
             in_volume.fold(0_u64, |sum, file| {
-                sum.saturating_add(file.inner.lock().unreported_growth())
+                sum.saturating_add(file.inner.lock().unreported_bytes())
             })
         };
         let bytes = (grown.saturating_add(needed), grown.saturating_add(wanted));

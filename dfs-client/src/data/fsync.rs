@@ -10,16 +10,16 @@ use std::sync::Arc;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::{ChainId, ChunkId, ChunkIndex, Epoch, ErrorCode, Hold, Level, Result};
+use dfs_file::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
+use dfs_file::pending::CommitReason;
+use dfs_file::unsynced::UnsyncedWrites;
 use dfs_net::BoxFuture;
 use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
-use super::pending::CommitReason;
 use super::reason::Reason;
 use super::state::FileState;
-use super::unsynced::Owing;
 use super::waiting::join_all;
 use crate::chunks::Durability;
 use crate::mount::Mount;
@@ -34,7 +34,7 @@ pub(super) const VOUCHES_FOR_NOTHING: (Epoch, Level) = (Epoch(u64::MAX), Level::
 /// What an fsync tells the metadata group of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Report {
-    /// Nothing: the group would find the length by itself (see `Inner::promise`).
+    /// Nothing: the group would find the length by itself (see `FileCore::promise`).
     Promised,
     /// Nothing: metadata did not change, or the caller does not need it.
     Nothing,
@@ -91,13 +91,13 @@ impl Mount {
                 }
             };
             // The data is on every replica, so metadata may be informed while the disks sync.
-            let (synced, of_others, told) = tokio::join!(
+            let (synced, of_others, reported) = tokio::join!(
                 self.sync_chains(file, unsynced, deadline),
                 of_others,
                 self.inform_group(file, report, grows, deadline)
             );
             self.forget_foreseen();
-            synced.and(of_others).and(told)?;
+            synced.and(of_others).and(reported)?;
             let (missed, rewrites_now) = {
                 let mut inner = file.inner.lock();
                 if let Some(changes) = others
@@ -125,7 +125,7 @@ impl Mount {
     /// file, if it has one.
     fn durability_for(&self, file: &FileState, what: SyncScope, grows: Option<Hold>) -> Durability {
         let mut inner = file.inner.lock();
-        self.settle_synced(file, &mut inner);
+        self.drop_synced(file, &mut inner);
         let within = inner.length() <= inner.attributes.length_bytes;
         if (what == SyncScope::Data && within) || inner.may_promise(grows) {
             Durability::Now
@@ -143,13 +143,13 @@ impl Mount {
         grows: Option<Hold>,
         deadline: Instant,
     ) -> Result<()> {
-        let mut growth = None;
+        let mut growing = None;
         let is_known = match report {
             Report::Promised => true,
             Report::Nothing => false,
             Report::Commit => {
                 let committed = self.commit(file, CommitReason::Synced, None, deadline).await?.is_some();
-                growth = file.inner.lock().growth.filter(|_| committed);
+                growing = file.inner.lock().growing.filter(|_| committed);
                 committed
             }
         };
@@ -158,8 +158,8 @@ impl Mount {
             // well.
             self.refresh(file, deadline).await?;
         }
-        self.session.settled(deadline).await?;
-        file.inner.lock().growth_settled(growth);
+        self.session.wait_reported(deadline).await?;
+        file.inner.lock().confirm_growing(growing);
         Ok(())
     }
 
@@ -213,17 +213,17 @@ impl Mount {
     pub(super) async fn sync_chains(
         self: &Arc<Self>,
         file: &Arc<FileState>,
-        chains: Vec<(ChainId, Owing)>,
+        chains: Vec<(ChainId, UnsyncedWrites)>,
         deadline: Instant,
     ) -> Result<()> {
-        if let [(chain, owing)] = chains.as_slice() {
-            return self.sync_chain(file, *chain, owing, deadline).await;
+        if let [(chain, writes)] = chains.as_slice() {
+            return self.sync_chain(file, *chain, writes, deadline).await;
         }
         let mut tasks = JoinSet::new();
-        for (chain, owing) in chains {
+        for (chain, writes) in chains {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             tasks.spawn(trace::follow(async move {
-                mount.sync_chain(&file, chain, &owing, deadline).await
+                mount.sync_chain(&file, chain, &writes, deadline).await
             }));
         }
         join_all(tasks).await.map(|_| ())
@@ -233,14 +233,14 @@ impl Mount {
         self: &Arc<Self>,
         file: &Arc<FileState>,
         chain: ChainId,
-        owing: &Owing,
+        writes: &UnsyncedWrites,
         deadline: Instant,
     ) -> Result<()> {
         let (level, whose) = (file.write_level, (file.session, file.inode));
         let synced = if planted::is(Bug::SyncSkipped) {
             Ok(())
         } else {
-            self.chunks.sync(chain, level, owing.since(), whose, deadline).await
+            self.chunks.sync(chain, level, writes.since(), whose, deadline).await
         };
         let synced = match synced {
             Err(error) if error.code == ErrorCode::UnsyncedLost => self.write_again(file, chain, error, deadline).await,
@@ -254,7 +254,7 @@ impl Mount {
             {
                 // Every handle reports it once, like a late write error.
                 let mut inner = file.inner.lock();
-                inner.unsynced.told_lost(chain);
+                inner.unsynced.loss_reported(chain);
                 inner.tail = None;
                 inner.generation += 1;
                 inner.lose(error);
@@ -265,7 +265,7 @@ impl Mount {
                 .sync(chain, level, VOUCHES_FOR_NOTHING, whose, deadline)
                 .await?;
         }
-        file.inner.lock().chain_synced(chain, owing);
+        file.inner.lock().chain_synced(chain, writes);
         Ok(())
     }
 

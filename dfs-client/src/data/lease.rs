@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use dfs_common::wire::lease::{LeaseRun, WRITE_LEASES_TOGETHER, WriteGrant, WriteRecall};
 use dfs_common::{Error, InodeId, Result};
+use dfs_file::dirty::Slab;
+use dfs_file::write_state::{Alone, Need, Overtaken, Tenure};
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
-use super::dirty::Slab;
 use super::reason::Reason;
-use super::state::FileState;
+use super::state::{Cover, FileState};
 use super::truncate::LOOK_EVERY;
 use super::waiting::timeout;
-use super::write_state::{Alone, Cover, Need, Overtaken, Tenure};
 use crate::mount::Mount;
 
 /// Another mount waits at most this long for the writes that are buffered here. After that, it sees
@@ -65,7 +65,7 @@ impl Mount {
         }
         let is_waived = || {
             let waived = file.inner.lock().lease.waived_until;
-            waived.is_some_and(|until| Instant::now() < until)
+            waived.is_some_and(|until| Instant::now().into_std() < until)
         };
         if need == Need::IfPossible && (self.session.is_leader_away() || is_waived()) {
             return Ok(Cover::Waived);
@@ -80,7 +80,7 @@ impl Mount {
             Err(error) => {
                 tracing::info!(inode = file.inode.0, "other mounts may see this write late: {error}");
                 if !self.session.note_leader_away() {
-                    file.inner.lock().lease.waived_until = Some(Instant::now() + WAIVED);
+                    file.inner.lock().lease.waived_until = Some(Instant::now().into_std() + WAIVED);
                 }
                 Ok(Cover::Waived)
             }
@@ -107,7 +107,7 @@ impl Mount {
             {
                 let mut inner = file.inner.lock();
                 inner.lease.tenure = Some(Tenure {
-                    since: Instant::now(),
+                    since: Instant::now().into_std(),
                     first_write: inner.dirty.last_write() + 1,
                 });
             }
@@ -154,7 +154,7 @@ impl Mount {
     /// unreported writes that an earlier lease covered, finds out what became of them. `None` if
     /// the group grants no leases. The caller must have the lease turn.
     async fn regain(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<Option<WriteGrant>> {
-        let is_settled = {
+        let has_no_writes = {
             let inner = file.inner.lock();
             inner.lease.alone.is_none() || (inner.dirty.is_empty() && inner.kept.uncommitted_end() == 0)
         };
@@ -175,7 +175,7 @@ impl Mount {
             let alone = inner.lease.alone;
             alone.is_none_or(|alone| alone.is_undisturbed(&inner.attributes))
         };
-        if !(is_settled || is_undisturbed) || is_unfenced {
+        if !(has_no_writes || is_undisturbed) || is_unfenced {
             self.drop_overtaken(file);
             let _turn = self.turn(file, "write", deadline).await?;
             self.commit_lengths(file, deadline).await?;
@@ -264,7 +264,8 @@ impl Mount {
             let last = {
                 let inner = file.inner.lock();
                 let last = inner.dirty.last_write();
-                let is_over = |leased: &Tenure| last <= leased.first_write || leased.since.elapsed() >= BURST;
+                let is_over =
+                    |leased: &Tenure| last <= leased.first_write || Instant::from_std(leased.since).elapsed() >= BURST;
                 if inner.lease.tenure.as_ref().is_none_or(is_over) {
                     return;
                 }
@@ -279,7 +280,7 @@ impl Mount {
 
     /// See [`Buffers::lease_held`](crate::meta::Buffers::lease_held).
     pub(super) async fn lease_held_files(self: &Arc<Self>) {
-        let mut files = self.unsettled();
+        let mut files = self.busy_files();
         files.retain(|file| self.session.is_holding(file.inode) && !self.session.may_write(file.inode));
         for files in files.chunks(WRITE_LEASES_TOGETHER) {
             let deadline = Instant::now() + LEASE_HELD;

@@ -1,27 +1,14 @@
-//! The data of files: pure buffers and plans, and the async shells that do their I/O.
+//! The data of files: the async shells that do the I/O for what `dfs-file` decides.
 
-pub(crate) mod acknowledged;
 mod after_cuts;
 pub(crate) mod allocate;
 pub(crate) mod allowances;
-mod arrival;
-pub(crate) mod background;
-pub(crate) mod blocks;
 pub(crate) mod commit;
-mod cuts;
-pub(crate) mod dirty;
 mod draw;
-pub(crate) mod errseq;
-pub(crate) mod fate;
 pub(crate) mod fsync;
-mod growth;
 pub(crate) mod holes;
-pub(crate) mod kept;
-pub(crate) mod kernel_pages;
 mod lease;
 mod mappings;
-mod page_time;
-pub(crate) mod pending;
 mod punch;
 pub(crate) mod read_ahead;
 pub(crate) mod reader;
@@ -31,8 +18,5 @@ mod room;
 pub(crate) mod state;
 mod sync_all;
 pub(crate) mod truncate;
-pub(crate) mod unsynced;
 pub(crate) mod waiting;
-pub(crate) mod window;
-mod write_state;
 pub(crate) mod writer;

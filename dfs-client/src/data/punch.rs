@@ -130,7 +130,7 @@ impl Mount {
             inner.learn_own(&attributes);
             inner.tail = None;
             inner.generation += 1;
-            inner.growth = None;
+            inner.growing = None;
             inner.cut()
         };
         let punched = self.punch_chunks(file, range.start..next, cut, deadline).await;

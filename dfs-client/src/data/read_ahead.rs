@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::Result;
+use dfs_file::window::ReadWindow;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
-
-use super::window::ReadWindow;
 
 /// Greatest age of read-ahead. It bounds how stale a read can be while another mount writes.
 pub(super) const SEGMENT_AGE: Duration = Duration::from_secs(1);

@@ -15,6 +15,8 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::storage::BlockRun;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Error, ErrorCode, Result, StorageId};
 use dfs_crypto::block::BlockCipher;
+use dfs_file::dirty::covers;
+use dfs_file::window::SEGMENT_SIZE_BYTES;
 use dfs_metrics::Count;
 use dfs_net::BoxFuture;
 use dfs_tasks::trace;
@@ -22,12 +24,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::dirty::covers;
 use super::read_ahead::{Fetched, SEGMENT_AGE, Segment, fetched};
 use super::reason::Reason;
 use super::state::{FileState, Reading};
 use super::truncate::LIVE_WRITER;
-use super::window::SEGMENT_SIZE_BYTES;
 use crate::mount::{Handle, Mount};
 
 /// A commit counts as overdue this long before other mounts stop waiting for it.

@@ -36,8 +36,6 @@ pub(crate) enum Reason {
     // The session is over, or the mount is.
     #[error("inode {inode} was opened in session {session}, which expired: close it and open it again")]
     OpenedBefore { inode: InodeId, session: SessionId },
-    #[error("inode {inode}: session {session} expired before everything that was written in it was committed")]
-    ExpiredUncommitted { inode: InodeId, session: SessionId },
     #[error("the mount is closing")]
     Closing,
 
@@ -142,7 +140,7 @@ impl dfs_common::Reason for Reason {
             Self::ProgramRuns(_) => ErrorCode::TextBusy,
             Self::NoSpace { .. } => ErrorCode::NoSpace,
             Self::BeyondLayout { .. } | Self::TooLong { .. } => ErrorCode::FileTooBig,
-            Self::OpenedBefore { .. } | Self::ExpiredUncommitted { .. } => ErrorCode::SessionExpired,
+            Self::OpenedBefore { .. } => ErrorCode::SessionExpired,
             Self::Closing => ErrorCode::Cancelled,
             Self::Truncating(_) | Self::WrittenBeyondEnd { .. } => ErrorCode::StaleCut,
             Self::LengthChanges(_)

@@ -19,19 +19,19 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockCondition;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, CutEpoch, Error, ErrorCode, Result};
+use dfs_file::acknowledged::{Entry, WrittenRun};
+use dfs_file::blocks::{PlannedRun, plan};
+use dfs_file::fate::{Fate, FoundBlock, Touched, fate, merged, touched};
+use dfs_file::spans::KeptSpans;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
-use super::acknowledged::{Entry, WrittenRun};
-use super::blocks::{PlannedRun, plan};
-use super::fate::{Fate, FoundBlock, Touched, fate, merged, touched};
 use super::fsync::VOUCHES_FOR_NOTHING;
 use super::reason::Reason;
 use super::state::FileState;
 use super::waiting::timeout;
 use crate::chunks::Durability;
 use crate::mount::Mount;
-use crate::routing::KeptSpans;
 
 /// Kept writes that must be on their chain.
 struct Replay<'a> {
@@ -65,13 +65,13 @@ impl Mount {
             // guarantees what the pass reads and writes.
             let epoch = self.chunks.routing().current().chain(chain).map(|info| info.epoch);
             self.refresh(file, deadline).await?;
-            let (owing, entries, cut) = {
+            let (writes, entries, cut) = {
                 let inner = file.inner.lock();
-                let Some(owing) = inner.unsynced.on(chain) else {
+                let Some(writes) = inner.unsynced.on(chain) else {
                     // Another task that waited for the same has done it.
                     return Ok(());
                 };
-                (owing, inner.kept.on(chain), inner.cut())
+                (writes, inner.kept.on(chain), inner.cut())
             };
             // Nobody knows yet what the cut will leave. It may be this mount's own cut.
             if cut.is_cutting() {
@@ -80,7 +80,7 @@ impl Mount {
                 self.outwait_cut(file, deadline).await?;
                 continue;
             }
-            if owing.is_told() {
+            if writes.is_loss_reported() {
                 // Another task that waited for the same has reported the loss.
                 let (level, whose) = (file.write_level, (file.session, file.inode));
                 return self

@@ -44,7 +44,7 @@ impl Mount {
             } else {
                 // Slabs would wait for their age, so send everything now.
                 if whole_mount {
-                    self.unsettled().iter().for_each(|other| self.kick(other, 0));
+                    self.busy_files().iter().for_each(|other| self.kick(other, 0));
                 } else {
                     self.kick(file, 0);
                 }

@@ -9,14 +9,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use dfs_common::{ChainId, Epoch, Error, ErrorCode, Level, Result};
+use dfs_file::pending::CommitReason;
+use dfs_file::state::FileCore;
+use dfs_file::unsynced::UnsyncedWrites;
 use dfs_net::BoxFuture;
 use dfs_tasks::contained;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::pending::CommitReason;
-use super::state::{FileState, Inner};
-use super::unsynced::Owing;
+use super::state::FileState;
 use super::waiting::join_all;
 use crate::mount::Mount;
 
@@ -51,10 +52,10 @@ impl Mount {
     }
 
     /// Notes what syncs of the whole mount have made durable of this file.
-    pub(super) fn settle_synced(&self, file: &FileState, inner: &mut Inner) {
+    pub(super) fn drop_synced(&self, file: &FileState, inner: &mut FileCore) {
         let background = self.background.lock();
         let level = file.write_level;
-        for (chain, number) in inner.unsynced.settle(|chain| background.durable(level, chain)) {
+        for (chain, number) in inner.unsynced.drop_durable(|chain| background.durable(level, chain)) {
             inner.kept.synced(chain, number);
         }
     }
@@ -79,21 +80,21 @@ impl Mount {
         });
     }
 
-    async fn sync_due(self: &Arc<Self>, due: Vec<(Level, ChainId, Owing)>, deadline: Instant) -> Result<()> {
+    async fn sync_due(self: &Arc<Self>, due: Vec<(Level, ChainId, UnsyncedWrites)>, deadline: Instant) -> Result<()> {
         let mut tasks = JoinSet::new();
-        for (level, chain, owing) in due {
+        for (level, chain, writes) in due {
             let mount = Arc::clone(self);
-            tasks.spawn(async move { mount.sync_for_all(level, chain, &owing, deadline).await });
+            tasks.spawn(async move { mount.sync_for_all(level, chain, &writes, deadline).await });
         }
         join_all(tasks).await?;
         let files: Vec<_> = {
             let mut files = self.files.lock();
             let background = self.background.lock();
-            files.settle_closed(|level, chain| background.durable(level, chain));
+            files.drop_synced_of_closed(|level, chain| background.durable(level, chain));
             files.open.values().cloned().collect()
         };
         for file in files {
-            self.settle_synced(&file, &mut file.inner.lock());
+            self.drop_synced(&file, &mut file.inner.lock());
         }
         Ok(())
     }
@@ -102,15 +103,15 @@ impl Mount {
         self: &Arc<Self>,
         level: Level,
         chain: ChainId,
-        owing: &Owing,
+        writes: &UnsyncedWrites,
         deadline: Instant,
     ) -> Result<()> {
         let whose = (self.session.id(), dfs_common::InodeId(0));
-        let synced = self.chunks.sync(chain, level, owing.since(), whose, deadline).await;
+        let synced = self.chunks.sync(chain, level, writes.since(), whose, deadline).await;
         let lost = match synced {
             Ok(()) => {
                 let mut background = self.background.lock();
-                background.durable.entry((level, chain)).or_default().add(owing);
+                background.durable.entry((level, chain)).or_default().add(writes);
                 None
             }
             Err(error) if error.code == ErrorCode::UnsyncedLost => Some(error),
@@ -126,7 +127,7 @@ impl Mount {
             .err()
             .is_none_or(|error| error.code == ErrorCode::UnsyncedLost)
         {
-            self.background.lock().synced(level, chain, owing, self.now_ms());
+            self.background.lock().synced(level, chain, writes, self.now_ms());
         }
         outcome
     }
@@ -150,29 +151,29 @@ impl Mount {
         // too.
         let mut outcome = Ok(());
         for file in files {
-            let (owing, errors, rewrites) = {
+            let (writes, errors, rewrites) = {
                 let inner = file.inner.lock();
                 (inner.unsynced.all(), inner.errors.total(), inner.rewrites)
             };
-            let owing = owing.into_iter().filter(|(on, _)| *on == chain).collect();
-            outcome = outcome.and(self.sync_chains(&file, owing, deadline).await);
+            let writes = writes.into_iter().filter(|(on, _)| *on == chain).collect();
+            outcome = outcome.and(self.sync_chains(&file, writes, deadline).await);
             if file.inner.lock().rewrites != rewrites {
                 // Mounts that read the file while it lacked the lost data must notice that it has
                 // changed.
-                let told = self.commit(&file, CommitReason::Passing, None, deadline).await;
-                outcome = outcome.and(told.map(|_| ()));
+                let reported = self.commit(&file, CommitReason::Passing, None, deadline).await;
+                outcome = outcome.and(reported.map(|_| ()));
             }
             if file.inner.lock().errors.total() != errors {
                 outcome = outcome.and(Err(lost.clone()));
             }
         }
-        for owing in closed {
+        for writes in closed {
             // The file may have been written only after the loss.
             let whose = (self.session.id(), dfs_common::InodeId(0));
-            match self.chunks.sync(chain, level, owing.since(), whose, deadline).await {
+            match self.chunks.sync(chain, level, writes.since(), whose, deadline).await {
                 Ok(()) => {
                     let mut background = self.background.lock();
-                    background.durable.entry((level, chain)).or_default().add(&owing);
+                    background.durable.entry((level, chain)).or_default().add(&writes);
                 }
                 Err(error) if error.code == ErrorCode::UnsyncedLost => self.background.lock().lost = Some(error),
                 Err(error) => outcome = outcome.and(Err(error)),
@@ -188,14 +189,14 @@ impl Mount {
     pub(crate) fn sync_all(self: &Arc<Self>, deadline: Instant) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             let mut outcome = Ok(());
-            for file in self.unsettled() {
+            for file in self.busy_files() {
                 let sent = async {
                     self.drain(&file, deadline).await?;
                     self.commit(&file, CommitReason::Passing, None, deadline).await
                 };
                 outcome = outcome.and(sent.await.map(|_| ()));
             }
-            outcome = outcome.and(self.session.settled(deadline).await);
+            outcome = outcome.and(self.session.wait_reported(deadline).await);
             let due = self.background.lock().due(self.now_ms(), 0);
             outcome.and(self.sync_due(due, deadline).await)?;
             // Only one error is returned, and the next sync returns the next one.

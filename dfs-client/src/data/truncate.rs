@@ -23,13 +23,13 @@ use dfs_common::wire::storage::{BlockCondition, Mutation};
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, CutKind, Error, ErrorCode, Result, Timestamp,
 };
+use dfs_file::acknowledged::{Base, WrittenRun};
+use dfs_file::pending::CommitReason;
 use dfs_net::BoxFuture;
 use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::acknowledged::{Base, WrittenRun};
-use super::pending::CommitReason;
 use super::reason::Reason;
 use super::state::FileState;
 use super::waiting::{join_all, timeout};
@@ -91,7 +91,7 @@ impl Mount {
                     // The file is not as this mount assumed.
                     Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
                         attempt += 1;
-                        tokio::time::sleep(crate::retry::pause(attempt) / 8).await;
+                        tokio::time::sleep(dfs_file::retry::pause(attempt) / 8).await;
                         self.refresh(file, deadline).await?;
                     }
                     outcome => {
@@ -219,8 +219,8 @@ impl Mount {
         inner.generation += 1;
         inner.made_sparse &= attributes.length_bytes > 0;
         inner.learn_own(attributes);
-        inner.length_told();
-        inner.growth = None;
+        inner.length_reported();
+        inner.growing = None;
         inner.view(attributes)
     }
 
@@ -406,7 +406,7 @@ impl Mount {
             inner.learn_own(&attributes);
             inner.tail = None;
             inner.generation += 1;
-            inner.growth = None;
+            inner.growing = None;
             let cut = inner.cut();
             // If others have cut the file since this mount last checked, nothing here is known to
             // have survived that.

@@ -16,21 +16,22 @@ use dfs_common::wire::storage::{BlockCondition, Mutation};
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, InodeId, Level, Result,
 };
+use dfs_file::acknowledged::{Base, Tail, Written, WrittenRun};
+use dfs_file::arrival::Arrival;
+use dfs_file::blocks::{PlannedRun, plan};
+use dfs_file::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
+use dfs_file::kept::MAX_KEPT_BYTES;
+use dfs_file::kernel_pages::Contents;
+use dfs_file::state::{FileCore, Streak};
+use dfs_file::write_state::{Alone, Need};
 use dfs_net::BoxFuture;
 use dfs_tasks::{contained, trace};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::acknowledged::{Base, Tail, Written, WrittenRun};
-use super::arrival::Arrival;
-use super::blocks::{PlannedRun, plan};
-use super::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
-use super::kept::MAX_KEPT_BYTES;
-use super::kernel_pages::Contents;
 use super::reason::Reason;
-use super::state::{FileState, Inner, Streak};
+use super::state::{Cover, FileState};
 use super::waiting::{join_all, timeout};
-use super::write_state::{Alone, Cover, Need};
 use crate::chunks::{Durability, Written as Placed};
 use crate::mount::{Handle, Mount};
 
@@ -162,10 +163,10 @@ impl Mount {
         }
         if !matches!(cover, Cover::Waived) {
             inner.lease.alone = Some(Alone::of(&inner.attributes, file.session));
-        } else if inner.is_settled() {
+        } else if inner.is_committed() {
             inner.lease.alone = None;
         }
-        let streak = if !matches!(cover, Cover::Waived) && !inner.is_settled() && handle.mode.is_cached() {
+        let streak = if !matches!(cover, Cover::Waived) && !inner.is_committed() && handle.mode.is_cached() {
             Streak::Continues
         } else {
             Streak::Begins
@@ -458,7 +459,7 @@ impl Mount {
             }
             from = BaseFrom::Chain;
             attempt += 1;
-            tokio::time::sleep(crate::retry::pause(attempt) / 8).await;
+            tokio::time::sleep(dfs_file::retry::pause(attempt) / 8).await;
         }
     }
 
@@ -636,7 +637,7 @@ impl Mount {
 }
 
 /// Takes every slab that is full, needed by a drain, or at least this old.
-fn take_ready(inner: &mut Inner, now_ms: u64, age_ms: u64) -> Vec<(SlabIndex, Arc<Slab>)> {
+fn take_ready(inner: &mut FileCore, now_ms: u64, age_ms: u64) -> Vec<(SlabIndex, Arc<Slab>)> {
     let ready = inner.dirty.ready(now_ms, age_ms, inner.drain_to);
     let take = |index| inner.dirty.take(index).map(|slab| (index, slab));
     ready.into_iter().filter_map(take).collect()

@@ -7,15 +7,15 @@
 //! task keeps the right to hold inodes (`holding`): it renews the lease by asking whether another
 //! session wants a held inode, and gives up all of them if one does.
 //!
-//! A change that was answered here is not durable until `settled` returns, and fsync waits for
-//! that. If the mount dies earlier, the last milliseconds of creations and attributes are lost with
-//! it, as its unwritten data are. A change that is not computed here is sent after the queue is
-//! empty, so nobody ever sees changes out of order.
+//! A change that was answered here is not durable until `wait_reported` returns, and fsync waits
+//! for that. If the mount dies earlier, the last milliseconds of creations and attributes are lost
+//! with it, as its unwritten data are. A change that is not computed here is sent after the queue
+//! is empty, so nobody ever sees changes out of order.
 
 mod changing;
 mod last_changes;
 mod overtaking;
-mod telling;
+mod reporting;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,7 +33,7 @@ use tokio::time::Instant;
 
 use super::held::{Departed, Foreseen, Held, Known, Missing};
 use super::reason::Reason;
-use super::refusals::{Refusals, Told};
+use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
 
 use last_changes::LastChanges;
@@ -49,7 +49,7 @@ pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 /// Deadline of one attempt to report a batch. Attempts are repeated until the batch is answered or
 /// the session is over.
-pub(super) const TELL_DEADLINE: Duration = Duration::from_secs(30);
+pub(super) const REPORT_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Cookies below it stand for `.`, `..` and the start of a listing.
 const FIRST_COOKIE: u64 = 3;
@@ -104,7 +104,7 @@ pub(super) struct Ahead {
     wanted_to: AtomicU64,
     urgent: Notify,
     /// Number of changes answered so far, successfully or not.
-    told: watch::Sender<u64>,
+    reported: watch::Sender<u64>,
     /// Ticks when changes that wait for the end of a pause, for the lease or for a hold can be
     /// tried again.
     pub(super) resumed: watch::Sender<u64>,
@@ -214,7 +214,7 @@ impl Ahead {
             work: Notify::new(),
             wanted_to: AtomicU64::new(0),
             urgent: Notify::new(),
-            told: watch::Sender::new(0),
+            reported: watch::Sender::new(0),
             resumed: watch::Sender::new(0),
             attention: Notify::new(),
             contact_ms: AtomicU64::new(0),
@@ -385,28 +385,28 @@ impl Ahead {
     }
 
     /// Waits until the group has answered every change that was made locally before this call.
-    pub(super) async fn settled(&self, deadline: Instant) -> Result<()> {
+    pub(super) async fn wait_reported(&self, deadline: Instant) -> Result<()> {
         let target = self.inner.lock().queued;
-        if *self.told.borrow() >= target {
+        if *self.reported.borrow() >= target {
             return Ok(());
         }
         self.wanted_to.fetch_max(target, Ordering::AcqRel);
         self.urgent.notify_one();
-        let mut told = self.told.subscribe();
-        match tokio::time::timeout_at(deadline, told.wait_for(|told| *told >= target)).await {
+        let mut reported = self.reported.subscribe();
+        match tokio::time::timeout_at(deadline, reported.wait_for(|reported| *reported >= target)).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(Reason::NotTaken.into()),
         }
     }
 
     /// The starting point for [`Ahead::refused`] of a handle that is opened now.
-    pub(super) fn open(&self, inode: InodeId) -> Told {
+    pub(super) fn open(&self, inode: InodeId) -> ReportedUpTo {
         self.inner.lock().refusals.open(inode)
     }
 
     /// Returns the newest refused change of this inode that the handle has not reported yet, as an
     /// error.
-    pub(super) fn refused(&self, inode: InodeId, handle: &mut Told) -> Result<()> {
+    pub(super) fn refused(&self, inode: InodeId, handle: &mut ReportedUpTo) -> Result<()> {
         self.inner.lock().refusals.check(inode, handle)
     }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// The files that this mount has open, with the writes that it has buffered.
 pub(crate) trait Buffers: Send + Sync + 'static {
     /// Reports the length of each file that grew without a report to the group.
-    fn tell_all(self: &Arc<Self>, deadline: Instant) -> impl Future<Output = ()> + Send;
+    fn report_all(self: &Arc<Self>, deadline: Instant) -> impl Future<Output = ()> + Send;
 
     /// Files with writes that are not on the chains or not reported yet.
     fn written(&self) -> Vec<InodeId>;

@@ -75,7 +75,7 @@ impl Session {
         let now = Instant::now();
         let until = deadline.min(now + QUIET_TIME);
         let is_quiet =
-            self.is_told(missing.directory, until).await && self.ahead.is_quiet(missing.directory, until).await;
+            self.is_reported(missing.directory, until).await && self.ahead.is_quiet(missing.directory, until).await;
         let (is_missing, may_ask) = {
             let inner = self.ahead.inner.lock();
             (inner.held.missing(op).as_ref() == Some(missing), !inner.paused)
@@ -102,11 +102,11 @@ impl Session {
     }
 
     /// Waits until the group knows all changes of a directory that has left the table.
-    async fn is_told(&self, directory: InodeId, until: Instant) -> bool {
+    async fn is_reported(&self, directory: InodeId, until: Instant) -> bool {
         let overtaken = self.ahead.overtaken();
         self.ahead.is_held(directory)
             || !self.ahead.may_have_changed(overtaken, [directory])
-            || self.ahead.settled(until).await.is_ok()
+            || self.ahead.wait_reported(until).await.is_ok()
     }
 
     async fn ask_to_hold(&self, missing: &Missing, deadline: Instant) -> Result<bool> {

@@ -34,9 +34,6 @@ use directory::Existing;
 
 pub(crate) use directory::{Known, Missing, Target};
 
-const SETGID: u32 = 0o2000;
-const MODE_BITS: u32 = 0o7777;
-
 /// Inodes in the table, and names. When there are more, all are given up and a new epoch begins.
 const MAX_HELD: usize = 65_536;
 

@@ -9,7 +9,7 @@ use dfs_common::{Backoff, ErrorCode, Hold, Result, SessionId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::ahead::{Ahead, LOW_NUMBERS, PAUSE, TELL_DEADLINE};
+use super::ahead::{Ahead, LOW_NUMBERS, PAUSE, REPORT_DEADLINE};
 use super::buffers::Buffers;
 use super::reason::{Reason, unexpected};
 use super::session::Session;
@@ -54,7 +54,7 @@ const REPORT_TIME: Duration = Duration::from_millis(400);
 impl Session {
     /// Reports local changes, and keeps the right to make them, until `stop`.
     pub(crate) async fn run_ahead<B: Buffers>(self: Arc<Self>, buffers: Arc<B>, stop: CancellationToken) {
-        tokio::join!(Ahead::tell(&self, &stop), keep(&self, &buffers, &stop));
+        tokio::join!(Ahead::send_reports(&self, &stop), keep(&self, &buffers, &stop));
     }
 }
 
@@ -93,10 +93,10 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
         if end == End::Trouble {
             ahead.clear();
         } else {
-            buffers.tell_all(Instant::now() + REPORT_TIME).await;
+            buffers.report_all(Instant::now() + REPORT_TIME).await;
         }
         ahead.pause();
-        tokio::join!(session.all_forgotten_by_kernel(), all_told(session, hold.session));
+        tokio::join!(session.all_forgotten_by_kernel(), all_reported(session, hold.session));
         buffers.lease_held().await;
         give_up(session, hold).await;
         // The changes that waited are now sent, like all that are not about held inodes.
@@ -213,7 +213,7 @@ async fn hold_on<B: Buffers>(session: &Session, buffers: &Arc<B>, hold: Hold) ->
 async fn more_numbers(session: &Session, hold: Hold) -> bool {
     let ahead = &session.ahead;
     ahead.pause();
-    all_told(session, hold.session).await;
+    all_reported(session, hold.session).await;
     let same = match reserve(session, hold.session).await {
         Ok(reservation) => ahead.more(hold.epoch, reservation),
         Err(_) => false,
@@ -226,9 +226,9 @@ async fn more_numbers(session: &Session, hold: Hold) -> bool {
 
 /// Waits until every queued change is answered, however long that takes: the request that follows
 /// must not overtake them.
-async fn all_told(session: &Session, id: SessionId) {
+async fn all_reported(session: &Session, id: SessionId) {
     while session.id() == id {
-        match session.ahead.settled(Instant::now() + TELL_DEADLINE).await {
+        match session.ahead.wait_reported(Instant::now() + REPORT_DEADLINE).await {
             Ok(()) => return,
             Err(error) => tracing::warn!("{error}"),
         }
@@ -241,7 +241,7 @@ async fn reserve(session: &Session, id: SessionId) -> Result<Reservation> {
         known: session.ahead.known_end(),
     };
     let what = || "inode numbers for this mount".to_owned();
-    let deadline = Instant::now() + TELL_DEADLINE;
+    let deadline = Instant::now() + REPORT_DEADLINE;
     match session.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
         MetaResponse::Reserved(reservation) => Ok(reservation),
         _ => Err(unexpected("a reservation")),
@@ -251,12 +251,12 @@ async fn reserve(session: &Session, id: SessionId) -> Result<Reservation> {
 /// Reports what is queued, then ends the epoch. Returns only after the group has confirmed the end.
 /// If this mount began again in the same epoch, it would hold inodes that it no longer knows.
 async fn give_up(session: &Session, hold: Hold) {
-    all_told(session, hold.session).await;
+    all_reported(session, hold.session).await;
     session.ahead.clear();
     while session.id() == hold.session {
         let request = MetaRequest::Release(hold);
         let what = || "giving up what this mount holds".to_owned();
-        let deadline = Instant::now() + TELL_DEADLINE;
+        let deadline = Instant::now() + REPORT_DEADLINE;
         match session.leader.ask(&request, deadline, Duration::ZERO, &what).await {
             Ok(_) => return,
             Err(error) => {

@@ -8,12 +8,13 @@ use std::time::Duration;
 use dfs_common::wire::meta::{ClusterStatus, MetaRequest, MetaResponse};
 use dfs_common::{Error, ErrorCode, MetaId, Result, RetryClass};
 use dfs_net::BoxFuture;
+use dfs_net::group::{Hedged, hedge};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::reason::{Reason, mismatch};
 use super::search::LeaderSearch;
-use crate::network::Network;
+use crate::network::ClientNetwork;
 
 /// How long one server may take before another is asked who leads. Longer than any healthy answer
 /// takes, and shorter than a person's patience.
@@ -32,7 +33,7 @@ const MAX_ATTEMPT: Duration = Duration::from_millis(5_600);
 
 /// Finds the leader and remembers it.
 pub(crate) struct Leader {
-    network: Network,
+    network: ClientNetwork,
     search: Mutex<LeaderSearch>,
     started: Instant,
 }
@@ -44,7 +45,7 @@ pub(crate) struct Answer {
 }
 
 impl Leader {
-    pub(crate) fn new(network: Network, search: LeaderSearch) -> Self {
+    pub(crate) fn new(network: ClientNetwork, search: LeaderSearch) -> Self {
         Self {
             network,
             search: Mutex::new(search),
@@ -52,7 +53,7 @@ impl Leader {
         }
     }
 
-    /// See [`Network::lease_now_ms`].
+    /// See [`ClientNetwork::lease_now_ms`].
     pub(super) fn lease_now_ms(&self) -> u64 {
         self.network.lease_now_ms()
     }
@@ -197,17 +198,12 @@ impl Leader {
         let others = self.search.lock().others(first.0);
         let mut pause = HEDGE_AFTER + patience;
         for &other in others.iter().cycle() {
-            tokio::select! {
-                biased;
-                answer = &mut preferred => return Heard::First(answer),
-                () = tokio::time::sleep(pause) => {}
-            }
-            pause = HEDGE_EVERY;
-            let answer = tokio::select! {
-                biased;
-                answer = &mut preferred => return Heard::First(answer),
-                answer = self.network.meta(other, request, HEDGE_TIME + patience) => answer,
+            let second = || self.network.meta(other, request, HEDGE_TIME + patience);
+            let answer = match hedge(preferred.as_mut(), pause, second).await {
+                Hedged::First(answer) => return Heard::First(answer),
+                Hedged::Second(answer) => answer,
             };
+            pause = HEDGE_EVERY;
             match answer {
                 Ok(MetaResponse::NotLeader { leader: Some((id, at)) }) if (id, at) != first => {
                     return Heard::Leads(id, at);

@@ -16,7 +16,7 @@ pub(crate) const MAX_OPEN_INODES: usize = 100_000;
 pub(crate) struct OpenSet {
     counts: BTreeMap<InodeId, u32>,
     changed: BTreeSet<InodeId>,
-    told: BTreeSet<InodeId>,
+    reported: BTreeSet<InodeId>,
     report: u64,
     whole: bool,
 }
@@ -65,10 +65,10 @@ impl OpenSet {
         self.report += 1;
         let changed = std::mem::take(&mut self.changed);
         if self.whole {
-            self.told = self.counts.keys().copied().collect();
+            self.reported = self.counts.keys().copied().collect();
             return OpenReport {
                 all: true,
-                opened: self.told.iter().copied().collect(),
+                opened: self.reported.iter().copied().collect(),
                 closed: Vec::new(),
                 report: self.report,
             };
@@ -76,10 +76,10 @@ impl OpenSet {
         let (mut opened, mut closed) = (Vec::new(), Vec::new());
         for inode in changed {
             if self.counts.contains_key(&inode) {
-                if self.told.insert(inode) {
+                if self.reported.insert(inode) {
                     opened.push(inode);
                 }
-            } else if self.told.remove(&inode) {
+            } else if self.reported.remove(&inode) {
                 closed.push(inode);
             }
         }

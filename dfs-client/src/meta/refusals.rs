@@ -23,13 +23,13 @@ const MAX_INODES: usize = 1_024;
 
 /// The number up to which a handle has reported refusals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Told(u64);
+pub(crate) struct ReportedUpTo(u64);
 
 #[derive(Debug)]
 struct Refused {
     number: u64,
     /// The newest number that some handle has reported.
-    told: u64,
+    reported: u64,
     /// The newest number that a removal or rename has reported by failing.
     stopped: u64,
     error: Error,
@@ -38,7 +38,11 @@ struct Refused {
 impl Refused {
     /// The starting point of a new handle, if this is the only refusal that concerns it.
     fn start(&self, now: u64) -> u64 {
-        if self.told < self.number { self.told } else { now }
+        if self.reported < self.number {
+            self.reported
+        } else {
+            now
+        }
     }
 }
 
@@ -64,7 +68,7 @@ impl Refusals {
             let before = self.inodes.get(&inode);
             let refused = Refused {
                 number,
-                told: before.map_or(0, |before| before.told),
+                reported: before.map_or(0, |before| before.reported),
                 stopped: before.map_or(0, |before| before.stopped),
                 error: error.clone(),
             };
@@ -74,13 +78,16 @@ impl Refusals {
 
     /// Turns the refusals of all inodes into one of the whole mount.
     fn merge(&mut self) {
-        let (told, stopped) = self.whole_mount.as_ref().map_or((0, 0), |all| (all.told, all.stopped));
+        let (reported, stopped) = self
+            .whole_mount
+            .as_ref()
+            .map_or((0, 0), |all| (all.reported, all.stopped));
         let newest = std::mem::take(&mut self.inodes)
             .into_values()
             .max_by_key(|refused| refused.number);
         if let Some(newest) = newest {
             self.whole_mount = Some(Refused {
-                told,
+                reported,
                 stopped,
                 ..newest
             });
@@ -88,20 +95,20 @@ impl Refusals {
     }
 
     /// The starting point of a handle that is opened now.
-    pub(crate) fn open(&self, inode: InodeId) -> Told {
+    pub(crate) fn open(&self, inode: InodeId) -> ReportedUpTo {
         let of = |refused: Option<&Refused>| refused.map_or(self.count, |refused| refused.start(self.count));
-        Told(of(self.inodes.get(&inode)).min(of(self.whole_mount.as_ref())))
+        ReportedUpTo(of(self.inodes.get(&inode)).min(of(self.whole_mount.as_ref())))
     }
 
     /// Returns the newest refusal that this handle has not reported yet.
-    pub(crate) fn check(&mut self, inode: InodeId, handle: &mut Told) -> Result<(), Error> {
-        let seen = std::mem::replace(handle, Told(self.count)).0;
+    pub(crate) fn check(&mut self, inode: InodeId, handle: &mut ReportedUpTo) -> Result<(), Error> {
+        let seen = std::mem::replace(handle, ReportedUpTo(self.count)).0;
         let mut newest: Option<(u64, Error)> = None;
         for refused in [self.inodes.get_mut(&inode), self.whole_mount.as_mut()] {
             if let Some(refused) = refused
                 && refused.number > seen
             {
-                refused.told = refused.number;
+                refused.reported = refused.number;
                 if newest.as_ref().is_none_or(|(number, _)| *number < refused.number) {
                     newest = Some((refused.number, refused.error.clone()));
                 }
@@ -129,20 +136,20 @@ impl Refusals {
 
     /// The newest refusal that no handle has reported, for the end of the mount.
     pub(crate) fn unreported(&self) -> Option<Error> {
-        self.newest_untold(0)
+        self.newest_unreported(0)
     }
 
     /// The same since the last call: a sync of the whole mount reports each refusal once. Handles
     /// that have the inode open report it as well.
     pub(crate) fn unreported_since_sync(&mut self) -> Option<Error> {
         let since = std::mem::replace(&mut self.synced, self.count);
-        self.newest_untold(since)
+        self.newest_unreported(since)
     }
 
-    fn newest_untold(&self, since: u64) -> Option<Error> {
+    fn newest_unreported(&self, since: u64) -> Option<Error> {
         let all = self.inodes.values().chain(&self.whole_mount);
         let newest = all
-            .filter(|refused| refused.number > refused.told.max(since))
+            .filter(|refused| refused.number > refused.reported.max(since))
             .max_by_key(|refused| refused.number);
         newest.map(|refused| refused.error.clone())
     }
@@ -236,12 +243,12 @@ mod tests {
             refusals.record([InodeId(1_000 + number)], &error("many"));
         }
         assert_eq!(refusals.check(B, &mut early), Ok(()));
-        let mut first = Told(0);
+        let mut first = ReportedUpTo(0);
         refusals.record([A], &error("one more"));
         assert!(refusals.inodes.len() <= MAX_INODES);
         assert_eq!(refusals.check(InodeId(1_000), &mut first), Err(error("many")));
         // Also handles of other inodes, if they were open then.
-        let mut bystander = Told(0);
+        let mut bystander = ReportedUpTo(0);
         assert_eq!(refusals.check(B, &mut bystander), Err(error("many")));
         assert_eq!(refusals.check(B, &mut bystander), Ok(()));
         let mut next = refusals.open(A);

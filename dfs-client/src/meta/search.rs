@@ -8,7 +8,8 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use dfs_common::{MetaId, Whereabouts};
+use dfs_common::MetaId;
+use dfs_net::group::Servers;
 
 /// How long hints to a server that failed are ignored.
 const SUSPECT_MS: u64 = 600;
@@ -16,10 +17,8 @@ const SUSPECT_MS: u64 = 600;
 /// The pause between two rounds without a leader. An election takes half a second or more.
 const NO_LEADER_PAUSE_MS: u64 = 25;
 
-#[derive(Debug)]
-struct Server {
-    id: MetaId,
-    at: Whereabouts,
+#[derive(Debug, Default)]
+struct Doubt {
     /// It did not answer. Hints to it are ignored until this time.
     suspect_until_ms: u64,
     /// It answered that it does not lead. If another server names it as the leader at another
@@ -29,49 +28,38 @@ struct Server {
 
 #[derive(Debug)]
 pub(crate) struct LeaderSearch {
-    servers: Vec<Server>,
+    servers: Servers<Doubt>,
     guess: usize,
-    configured: BTreeMap<MetaId, SocketAddr>,
 }
 
 impl LeaderSearch {
     pub(crate) fn new(servers: impl IntoIterator<Item = (MetaId, SocketAddr)>) -> Self {
-        let configured: BTreeMap<_, _> = servers.into_iter().collect();
-        let servers = configured.iter().map(|(&id, &address)| Server {
-            id,
-            at: Whereabouts::new(address),
-            suspect_until_ms: 0,
-            denied_until_ms: 0,
-        });
+        let by_id: BTreeMap<_, _> = servers.into_iter().collect();
         Self {
-            servers: servers.collect(),
+            servers: Servers::new(by_id),
             guess: 0,
-            configured,
         }
     }
 
     /// The addresses of the servers in the configuration.
     pub(crate) const fn configured(&self) -> &BTreeMap<MetaId, SocketAddr> {
-        &self.configured
+        self.servers.configured()
     }
 
     /// Records where the group's servers are, according to its routing table.
     pub(crate) fn hear(&mut self, meta: &BTreeMap<MetaId, SocketAddr>) {
-        for server in &mut self.servers {
-            if let Some(&address) = meta.get(&server.id) {
-                server.at.hear(address);
-            }
-        }
+        self.servers.hear(meta);
     }
 
     /// Handles a hint that a server leads at this address. If the server has just failed where it
     /// was expected, or what answers there does not lead, the new address is tried.
     pub(crate) fn learn(&mut self, id: MetaId, address: SocketAddr, now_ms: u64) {
         let server = self.servers.iter_mut().find(|server| server.id == id);
-        if let Some(server) = server.filter(|server| server.suspect_until_ms.max(server.denied_until_ms) > now_ms)
+        if let Some(server) =
+            server.filter(|server| server.doubt.suspect_until_ms.max(server.doubt.denied_until_ms) > now_ms)
             && server.at.learn(address)
         {
-            (server.suspect_until_ms, server.denied_until_ms) = (0, 0);
+            (server.doubt.suspect_until_ms, server.doubt.denied_until_ms) = (0, 0);
         }
     }
 
@@ -85,7 +73,7 @@ impl LeaderSearch {
     /// milliseconds.
     pub(crate) fn not_leader(&mut self, asked: MetaId, hint: Option<(MetaId, SocketAddr)>, now_ms: u64) -> u64 {
         if let Some(server) = self.servers.iter_mut().find(|server| server.id == asked) {
-            server.denied_until_ms = now_ms + SUSPECT_MS;
+            server.doubt.denied_until_ms = now_ms + SUSPECT_MS;
         }
         if let Some((id, address)) = hint {
             self.learn(id, address, now_ms);
@@ -95,8 +83,8 @@ impl LeaderSearch {
         }
         let hinted = hint
             .filter(|(id, _)| *id != asked)
-            .and_then(|(id, _)| self.servers.iter().position(|server| server.id == id))
-            .filter(|&at| self.servers[at].suspect_until_ms <= now_ms);
+            .and_then(|(id, _)| self.servers.position(id))
+            .filter(|&at| self.servers[at].doubt.suspect_until_ms <= now_ms);
         if let Some(at) = hinted {
             self.guess = at;
             return 0;
@@ -107,7 +95,7 @@ impl LeaderSearch {
 
     /// The servers to ask while `first` does not answer.
     pub(crate) fn others(&self, first: MetaId) -> Vec<(MetaId, SocketAddr)> {
-        let at = self.servers.iter().position(|server| server.id == first).unwrap_or(0);
+        let at = self.servers.position(first).unwrap_or(0);
         let after = self.servers.iter().cycle().skip(at + 1).take(self.servers.len());
         let others = after.filter(|server| server.id != first);
         others.map(|server| (server.id, server.at.address())).collect()
@@ -115,9 +103,9 @@ impl LeaderSearch {
 
     /// Records that a server other than the one asked is the leader.
     pub(crate) fn leads(&mut self, leader: MetaId) {
-        if let Some(at) = self.servers.iter().position(|server| server.id == leader) {
+        if let Some(at) = self.servers.position(leader) {
             self.guess = at;
-            self.servers[at].suspect_until_ms = 0;
+            self.servers[at].doubt.suspect_until_ms = 0;
         }
     }
 
@@ -126,12 +114,12 @@ impl LeaderSearch {
     pub(crate) fn failed(&mut self, asked: MetaId, now_ms: u64) -> u64 {
         if let Some(server) = self.servers.iter_mut().find(|server| server.id == asked) {
             server.at.failed();
-            server.suspect_until_ms = now_ms + SUSPECT_MS;
+            server.doubt.suspect_until_ms = now_ms + SUSPECT_MS;
         }
         if self.current().is_some_and(|(id, _)| id == asked) {
             self.rotate(now_ms);
         }
-        if self.servers.iter().all(|server| server.suspect_until_ms > now_ms) {
+        if self.servers.iter().all(|server| server.doubt.suspect_until_ms > now_ms) {
             NO_LEADER_PAUSE_MS
         } else {
             0
@@ -142,7 +130,7 @@ impl LeaderSearch {
         let count = self.servers.len().max(1);
         let next = (1..count)
             .map(|step| (self.guess + step) % count)
-            .find(|&at| self.servers[at].suspect_until_ms <= now_ms);
+            .find(|&at| self.servers[at].doubt.suspect_until_ms <= now_ms);
         self.guess = next.unwrap_or((self.guess + 1) % count);
     }
 }

@@ -28,7 +28,7 @@ use super::leader::Leader;
 use super::leases::Leases;
 use super::opens::OpenSet;
 use super::reason::Reason;
-use super::refusals::Told;
+use super::refusals::ReportedUpTo;
 use super::statahead::Statahead;
 use crate::clock::FileClock;
 use crate::keys::Keys;
@@ -249,13 +249,14 @@ impl Session {
     }
 
     /// Waits until the group has answered every change that this mount made locally.
-    pub(crate) async fn settled(&self, deadline: Instant) -> Result<()> {
-        self.ahead.settled(deadline).await
+    pub(crate) async fn wait_reported(&self, deadline: Instant) -> Result<()> {
+        self.ahead.wait_reported(deadline).await
     }
 
-    /// Like [`Session::settled`], but fails if one was refused and no handle has reported that.
-    pub(crate) async fn settled_well(&self, deadline: Instant) -> Result<()> {
-        self.ahead.settled(deadline).await?;
+    /// Like [`Session::wait_reported`], but fails if one was refused and no handle has reported
+    /// that.
+    pub(crate) async fn wait_accepted(&self, deadline: Instant) -> Result<()> {
+        self.ahead.wait_reported(deadline).await?;
         self.ahead.unreported().map_or(Ok(()), Err)
     }
 
@@ -265,14 +266,14 @@ impl Session {
     }
 
     /// The starting point for [`Session::refused`] of a handle that is opened now.
-    pub(crate) fn open_handle(&self, inode: InodeId) -> Told {
+    pub(crate) fn open_handle(&self, inode: InodeId) -> ReportedUpTo {
         self.ahead.open(inode)
     }
 
     /// Fails if the group refused a change of this inode, or in this directory, that this mount had
     /// acknowledged, and the handle has not reported that yet. Covers only changes that the group
-    /// has answered (see [`Session::settled`]).
-    pub(crate) fn refused(&self, inode: InodeId, handle: &mut Told) -> Result<()> {
+    /// has answered (see [`Session::wait_reported`]).
+    pub(crate) fn refused(&self, inode: InodeId, handle: &mut ReportedUpTo) -> Result<()> {
         self.ahead.refused(inode, handle)
     }
 

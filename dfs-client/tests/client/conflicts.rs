@@ -127,9 +127,9 @@ impl Setup {
         self.cluster.world.lock().conflicts[&(self.inode, ID)].clone()
     }
 
-    fn how(&self) -> Option<Settlement> {
+    fn how(&self) -> Option<Resolution> {
         match self.entry().conflict.state {
-            ConflictState::Settled { how, .. } => Some(how),
+            ConflictState::Resolved { how, .. } => Some(how),
             _ => None,
         }
     }
@@ -157,7 +157,7 @@ async fn the_current_version_stays() {
     assert_eq!(listed, [nameless]);
     assert_eq!(setup.client.conflict(setup.inode, ID).await, Ok(setup.entry()));
     assert_eq!(setup.resolve(Choice::Current).await, Ok(None));
-    assert_eq!(setup.how(), Some(Settlement::Current));
+    assert_eq!(setup.how(), Some(Resolution::Current));
     assert!(whole(&setup.client, setup.inode).await == setup.current);
     let again = setup.resolve(Choice::Other).await.unwrap_err();
     assert!(
@@ -180,7 +180,7 @@ async fn the_other_version_takes_its_place() {
     let bytes: usize = pieces.iter().map(|(_, piece)| piece.len()).sum();
     assert_eq!(bytes, 2 * BLOCK + 7, "as they were written");
     setup.resolve(Choice::Other).await.unwrap();
-    assert_eq!(setup.how(), Some(Settlement::Other));
+    assert_eq!(setup.how(), Some(Resolution::Other));
     let elsewhere = setup.cluster.client(&setup.root).await;
     assert!(whole(&elsewhere, setup.inode).await == setup.other);
 }
@@ -235,7 +235,7 @@ async fn what_is_appended_meanwhile_is_not_cut_where_the_other_version_decides_t
         assert_eq!(setup.how(), None);
         // A second attempt starts from the file with the appended bytes.
         setup.resolve(Choice::Other).await.unwrap();
-        assert_eq!(setup.how(), Some(Settlement::Other));
+        assert_eq!(setup.how(), Some(Resolution::Other));
     }
 }
 
@@ -246,7 +246,7 @@ async fn what_is_appended_meanwhile_stays_where_the_other_version_ends_nothing()
     entry.conflict.divergence.blocks = vec![BLOCKS[0]];
     setup.cluster.world.lock().conflicts.insert((setup.inode, ID), entry);
     resolve_with_an_append(&mut setup, &[b'a'; 5_000]).await.unwrap();
-    assert_eq!(setup.how(), Some(Settlement::Other));
+    assert_eq!(setup.how(), Some(Resolution::Other));
     let elsewhere = setup.cluster.client(&setup.root).await;
     let found = whole(&elsewhere, setup.inode).await;
     let expected = [&setup.other[..END], &setup.current[END..], &[b'a'; 5_000]].concat();
@@ -283,7 +283,7 @@ async fn both_are_kept() {
     let setup = setup(ConflictPolicy::KeepBoth).await;
     let path = setup.resolve(Choice::Both).await.unwrap();
     assert_eq!(path.as_deref(), Some(&b"/report.conflict-900"[..]));
-    assert_eq!(setup.how(), Some(Settlement::Both));
+    assert_eq!(setup.how(), Some(Resolution::Both));
     assert!(whole(&setup.client, setup.sibling().await).await == setup.other);
     assert!(whole(&setup.client, setup.inode).await == setup.current);
 }
@@ -305,7 +305,7 @@ async fn what_its_maker_made_before_it_died_stays() {
         world.chunks.insert(keeper, kept);
     }
     setup.resolve(Choice::Both).await.unwrap();
-    assert_eq!(setup.how(), Some(Settlement::Both));
+    assert_eq!(setup.how(), Some(Resolution::Both));
     assert_eq!(setup.sibling().await, made);
     assert!(whole(&setup.client, made).await == setup.other);
 }
@@ -343,7 +343,7 @@ async fn a_program_merges_them() {
         .resolve_merged(&versions, &mut &merged[..], "a test")
         .await
         .unwrap();
-    assert_eq!(setup.how(), Some(Settlement::Application));
+    assert_eq!(setup.how(), Some(Resolution::Application));
     assert!(whole(&setup.client, setup.inode).await == merged);
 }
 
@@ -411,10 +411,10 @@ async fn a_mount_keeps_both_by_itself() {
         }
     };
     tokio::time::timeout(Duration::from_secs(20), found).await.unwrap();
-    let ConflictState::Settled { how, by, .. } = setup.entry().conflict.state else {
+    let ConflictState::Resolved { how, by, .. } = setup.entry().conflict.state else {
         panic!("it was settled a moment ago");
     };
-    assert_eq!((how, &by[..10]), (Settlement::Both, "mount test"));
+    assert_eq!((how, &by[..10]), (Resolution::Both, "mount test"));
     assert!(whole(&setup.client, setup.sibling().await).await == setup.other);
     mount.close().await.unwrap();
 }

@@ -1133,8 +1133,8 @@ fn a_write_that_was_cut_and_is_not_kept_is_told() {
             steps: steps.to_vec(),
         };
         let report = run(&program, Servers::NEW, true);
-        let told = |what: &str| report.log.iter().any(|line| line.contains(what));
-        assert!(!told("length 4000"), "seed {seed}: {}", report.log.join("\n"));
+        let reported = |what: &str| report.log.iter().any(|line| line.contains(what));
+        assert!(!reported("length 4000"), "seed {seed}: {}", report.log.join("\n"));
         // The mount cannot tell what is left of the write.
         if let Err(wrong) = report.verdict {
             assert!(

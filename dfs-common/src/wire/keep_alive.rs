@@ -52,8 +52,8 @@ impl Panics {
 
     /// Applies the same limits to a report from an untrusted peer.
     #[must_use]
-    pub fn checked(told: &Self) -> Self {
-        Self::new(told.count, &told.last)
+    pub fn checked(report: &Self) -> Self {
+        Self::new(report.count, &report.last)
     }
 }
 

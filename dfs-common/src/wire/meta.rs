@@ -16,7 +16,7 @@ use super::namespace::{NamespaceAnswer, NamespaceChange, NamespaceRead};
 use super::trash::TrashEntry;
 use crate::access::{AccessKey, Capability, User, UserId};
 use crate::chain::{MetaPlace, Rest, RoutingTable};
-use crate::conflict::{ConflictEntry, ConflictId, Divergence, Settlement, Verdict};
+use crate::conflict::{ConflictEntry, ConflictId, Divergence, Resolution, Verdict};
 use crate::errno::Scarce;
 use crate::error::Error;
 use crate::id::{
@@ -118,10 +118,10 @@ pub enum MetaRequest {
         paths: bool,
     },
     /// Records how a conflict was resolved, and by whom.
-    SettleConflict {
+    ResolveConflict {
         inode: InodeId,
         conflict: ConflictId,
-        how: Settlement,
+        how: Resolution,
         by: String,
     },
 

@@ -46,8 +46,8 @@ impl Log {
 
     /// For how long the disk has written nothing while entries were waiting.
     pub(crate) fn stalled_for(&self) -> Duration {
-        let owes_since = self.shared.table.lock().owes_since;
-        owes_since.map_or(Duration::ZERO, |since| since.elapsed())
+        let unsynced_since = self.shared.table.lock().unsynced_since;
+        unsynced_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Waits until `id` and all entries before it are on this server's disk.
@@ -129,7 +129,7 @@ impl Log {
                     size_bytes: size_of(entry),
                 });
             }
-            index.owes_since.get_or_insert_with(Instant::now);
+            index.unsynced_since.get_or_insert_with(Instant::now);
         }
         self.send(Op::Append { entries, done })
     }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::handle::Log;
 use super::record::{SEGMENT_HEADER_BYTES, SEGMENT_VERSION, SegmentHeader};
-use super::replay::{Place, Replay};
+use super::replay::{Replay, SegmentPosition};
 use super::table::{Segment, Shared, Slot, Table};
 use super::writer::{Current, Op, Spares, Writer, create_segment, zero_file};
 use crate::error::LogError;
@@ -104,9 +104,9 @@ impl Recovered {
             let bytes = std::fs::read(path).map_err(LogError::io("reading", path))?;
             let header = read_header(path, &bytes, options.cluster, sequence)?;
             let place = if last == Some(sequence) {
-                Place::Last
+                SegmentPosition::Last
             } else {
-                Place::Earlier
+                SegmentPosition::Earlier
             };
             let end = replay.segment(&header, &bytes, place).map_err(|damage| LogError::Rot {
                 path: path.clone(),
@@ -119,7 +119,7 @@ impl Recovered {
                 .open(path)
                 .map_err(LogError::io("opening", path))?;
             let file = Arc::new(file);
-            if place == Place::Last {
+            if place == SegmentPosition::Last {
                 let length = heal_tail(&options.room, &file, path, &bytes, end, options.segment_size_bytes)?;
                 current = Some(Current {
                     file: file.clone(),

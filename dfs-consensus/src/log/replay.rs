@@ -19,7 +19,7 @@ pub(crate) struct Location {
 
 /// Where a segment is in the log. Only the last one may end with torn bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum SegmentPosition {
     Earlier,
     Last,
 }
@@ -61,7 +61,12 @@ impl Replay {
     }
 
     /// Processes the next segment. Returns where its records end.
-    pub(crate) fn segment(&mut self, header: &SegmentHeader, bytes: &[u8], place: Place) -> Result<u64, Damage> {
+    pub(crate) fn segment(
+        &mut self,
+        header: &SegmentHeader,
+        bytes: &[u8],
+        place: SegmentPosition,
+    ) -> Result<u64, Damage> {
         self.join(header)?;
         let mut at = SEGMENT_HEADER_BYTES;
         let end = loop {
@@ -76,11 +81,11 @@ impl Replay {
                         .map_err(|detail| damage(at, detail))?;
                     at += record.record_bytes();
                 }
-                Found::Bad(what) if place == Place::Earlier => return Err(damage(at, what)),
+                Found::Bad(what) if place == SegmentPosition::Earlier => return Err(damage(at, what)),
                 Found::Nothing | Found::Bad(_) => break at,
             }
         };
-        if place == Place::Last
+        if place == SegmentPosition::Last
             && let Some(later) = later_record_that_relies_on(bytes, end)
         {
             return Err(damage(

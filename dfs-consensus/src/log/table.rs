@@ -56,13 +56,13 @@ pub(super) struct Table {
     pub(super) cached_bytes: usize,
     pub(super) poisoned: Option<String>,
     /// Since when entries have been waiting while the disk has written nothing.
-    pub(super) owes_since: Option<Instant>,
+    pub(super) unsynced_since: Option<Instant>,
 }
 
 impl Table {
     pub(super) fn note_progress(&mut self) {
-        let owes = self.slots.back().is_some_and(|slot| slot.location.is_none());
-        self.owes_since = owes.then(Instant::now);
+        let has_unsynced = self.slots.back().is_some_and(|slot| slot.location.is_none());
+        self.unsynced_since = has_unsynced.then(Instant::now);
     }
 
     pub(super) fn first_index(&self) -> u64 {
@@ -122,10 +122,10 @@ impl Shared {
 
     pub(super) fn poison(&self, reason: String) {
         self.table.lock().poisoned.get_or_insert(reason);
-        self.tell();
+        self.wake_waiters();
     }
 
-    pub(super) fn tell(&self) {
+    pub(super) fn wake_waiters(&self) {
         self.synced.send_modify(|count| *count += 1);
     }
 
@@ -155,7 +155,7 @@ impl Shared {
         index.evict();
         index.note_progress();
         drop(index);
-        self.tell();
+        self.wake_waiters();
     }
 
     /// Drops the entries up to `upto` and returns the files that hold no others.

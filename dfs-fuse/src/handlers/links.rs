@@ -42,7 +42,7 @@ impl Handlers {
         let (recent, asked) = (Arc::clone(self.requests.recent()), self.requests.recent().now());
         self.serve_entry(subject, reply, (parent, name), |name| async move {
             let attributes = client.lookup(parent, &name).await?;
-            recent.told(subject.thread(), &attributes, asked);
+            recent.remember(subject.thread(), &attributes, asked);
             Ok(attributes)
         });
     }

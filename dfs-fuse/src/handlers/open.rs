@@ -97,7 +97,7 @@ impl Handlers {
             if let Ok((attributes, _)) = &reopened
                 && now == asked + 1
             {
-                recent.told(subject.thread(), attributes, now);
+                recent.remember(subject.thread(), attributes, now);
             }
             reopened
         };

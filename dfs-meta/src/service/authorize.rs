@@ -121,7 +121,7 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             matches!(peer.role, Role::Client | Role::Admin),
             "clients and admins",
         ),
-        MetaRequest::Conflicts { .. } | MetaRequest::SettleConflict { .. } => (
+        MetaRequest::Conflicts { .. } | MetaRequest::ResolveConflict { .. } => (
             "list and settle conflicts",
             matches!(peer.role, Role::Client | Role::Admin),
             "clients and admins",

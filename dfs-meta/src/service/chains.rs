@@ -116,11 +116,11 @@ fn check_predecessor(
     if layout::chain_of(&routing, chunk).is_some_and(|right| right != chain) {
         return Err(RequestError::OtherChain { peer, chunk, chain }.into());
     }
-    let brings = routing.chain(chain).is_some_and(|info| {
+    let is_resyncing = routing.chain(chain).is_some_and(|info| {
         let syncs = info.state_of(member) == Some(MemberState::Syncing);
         syncs && info.serving().last().is_some_and(|last| NodeName::from(last) == peer)
     });
-    if brings {
+    if is_resyncing {
         return Ok(());
     }
     Err(RequestError::NotPredecessor { peer, member, chain }.into())

@@ -1,9 +1,9 @@
-//! Lists conflicts, and records how they are settled.
+//! Lists conflicts, and records how they are resolved.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::conflict::{ConflictId, Settlement};
+use dfs_common::conflict::{ConflictId, Resolution};
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::{InodeId, NodeName, Result};
 use dfs_namespace::command::CommandKind;
@@ -31,11 +31,11 @@ pub(super) async fn list(
     Ok(MetaResponse::Conflicts { conflicts, end })
 }
 
-pub(super) async fn settle(
+pub(super) async fn resolve(
     shared: &Shared,
     peer: NodeName,
     (inode, conflict): (InodeId, ConflictId),
-    (how, by): (Settlement, String),
+    (how, by): (Resolution, String),
     time: Duration,
 ) -> Result<MetaResponse> {
     if by.len() > LABEL_MAX_BYTES {
@@ -47,7 +47,7 @@ pub(super) async fn settle(
         .into());
     }
     info!(%peer, %conflict, %inode, %how, by, "a conflict is settled");
-    let command = CommandKind::SettleConflict {
+    let command = CommandKind::ResolveConflict {
         inode,
         conflict,
         how,

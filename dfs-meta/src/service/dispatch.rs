@@ -158,12 +158,12 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             let paths = if paths { Paths::Searched } else { Paths::Omitted };
             conflicts::list(shared, after, limit, paths).await
         }
-        MetaRequest::SettleConflict {
+        MetaRequest::ResolveConflict {
             inode,
             conflict,
             how,
             by,
-        } => conflicts::settle(shared, peer, (inode, conflict), (how, by), time).await,
+        } => conflicts::resolve(shared, peer, (inode, conflict), (how, by), time).await,
         MetaRequest::DataOwners(data) => chains::data_owners(shared, data).await,
         MetaRequest::Trash { after, limit } => trash::list(shared, after, limit).await,
         MetaRequest::EmptyTrash(entries) => trash::empty(shared, peer, entries, time).await,

@@ -77,10 +77,10 @@ pub(super) fn read(shared: &Shared, readings: &mut Readings) {
     readings.set(Reading::KnowsLeader, f64::from(u8::from(leadership.leader.is_some())));
     readings.set(Reading::Term, leadership.term as f64);
     readings.set(Reading::UnappliedEntries, unapplied as f64);
-    if let Some(told) = engine.told.get(&shared.me) {
-        readings.set(Reading::MetadataDiskBytes, told.room.total_bytes as f64);
-        readings.set(Reading::MetadataDiskFreeBytes, told.room.free_bytes as f64);
-        readings.set(Reading::MetadataDiskReservedBytes, told.room.kept_bytes as f64);
+    if let Some(report) = engine.self_reports.get(&shared.me) {
+        readings.set(Reading::MetadataDiskBytes, report.room.total_bytes as f64);
+        readings.set(Reading::MetadataDiskFreeBytes, report.room.free_bytes as f64);
+        readings.set(Reading::MetadataDiskReservedBytes, report.room.kept_bytes as f64);
     }
     if leadership.is_self {
         read_cluster(shared, &engine, readings);

@@ -98,7 +98,7 @@ struct Term {
     rests: BTreeMap<(ChainId, Epoch), Rest>,
     proposing: Option<Proposal>,
     /// Callers whose events are in the proposal in flight.
-    told: Vec<oneshot::Sender<Result<()>>>,
+    waiting_replies: Vec<oneshot::Sender<Result<()>>>,
 }
 
 impl Task for Owner {
@@ -217,7 +217,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
         settled: BTreeSet::new(),
         rests: BTreeMap::new(),
         proposing: None,
-        told: Vec::new(),
+        waiting_replies: Vec::new(),
     });
 }
 
@@ -445,7 +445,7 @@ impl Term {
         events.extend(self.leader.moves.events(now, &table, &full));
         for (event, reply) in self.resyncs.drain(..) {
             events.push(event);
-            self.told.push(reply);
+            self.waiting_replies.push(reply);
         }
         let settled = std::mem::take(&mut self.settled);
         events.extend(
@@ -497,7 +497,7 @@ impl Term {
         if let Err(e) = result {
             warn!(error = %e, "a change of nodes or chains was not committed; it is tried again");
         }
-        for reply in self.told.drain(..) {
+        for reply in self.waiting_replies.drain(..) {
             let _ = reply.send(result.clone());
         }
     }

@@ -81,9 +81,11 @@ pub(super) async fn move_meta(
     }
     let others: Vec<MetaId> = routing.meta.keys().copied().filter(|&id| id != server).collect();
     loop {
-        let told = shared.consensus.status().told;
+        let self_reports = shared.consensus.status().self_reports;
         let refuses = |id: &MetaId| {
-            let required = told.get(id).and_then(|told| told.service.requires.get(&server));
+            let required = self_reports
+                .get(id)
+                .and_then(|report| report.service.requires.get(&server));
             required.is_some_and(|&required| required >= place.issue)
         };
         match others.iter().find(|id| !refuses(id)) {

@@ -68,12 +68,15 @@ fn wrong_clocks(shared: &Shared, of_sessions: &BTreeMap<SessionId, i64>) -> Resu
 fn old_addresses(
     shared: &Shared,
     configured: &Configured,
-    told: &BTreeMap<MetaId, SelfReport>,
+    self_reports: &BTreeMap<MetaId, SelfReport>,
     routing: &RoutingTable,
 ) -> Result<Vec<OldAddress>> {
-    let servers = told
-        .iter()
-        .map(|(&id, told)| (NodeName::from(id).to_string(), stale(&told.service.configured, routing)));
+    let servers = self_reports.iter().map(|(&id, report)| {
+        (
+            NodeName::from(id).to_string(),
+            stale(&report.service.configured, routing),
+        )
+    });
     let nodes = configured
         .nodes
         .iter()
@@ -110,8 +113,10 @@ fn stale(configured: &BTreeMap<MetaId, SocketAddr>, routing: &RoutingTable) -> V
 }
 
 /// Metadata servers, storage nodes and mounts that recently hit bugs in dfs.
-fn panicked(shared: &Shared, soft: &SoftStatus, told: &BTreeMap<MetaId, SelfReport>) -> Result<Vec<Panicked>> {
-    let servers = told.iter().map(|(&id, told)| (NodeName::from(id), told.panics.clone()));
+fn panicked(shared: &Shared, soft: &SoftStatus, self_reports: &BTreeMap<MetaId, SelfReport>) -> Result<Vec<Panicked>> {
+    let servers = self_reports
+        .iter()
+        .map(|(&id, report)| (NodeName::from(id), report.panics.clone()));
     let nodes = soft.panicked_nodes.iter();
     let nodes = nodes.map(|(id, panics)| (NodeName::from(*id), Some(panics.clone())));
     let mut found: Vec<_> = servers
@@ -167,22 +172,22 @@ pub(super) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
             let status = MetaStatus {
                 address,
                 matched_log_index: engine.matched.get(&id).copied().flatten(),
-                room: engine.told.get(&id).map(|told| told.room),
+                room: engine.self_reports.get(&id).map(|report| report.room),
                 alive: id == shared.me || engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS),
             };
             (id, status)
         })
         .collect();
     // Ignore the last report of a server that no longer answers.
-    let mut told = engine.told;
-    told.retain(|id, _| meta.get(id).is_some_and(|status| status.alive));
-    let servers = told.iter().filter(|(_, told)| told.port_taken);
+    let mut self_reports = engine.self_reports;
+    self_reports.retain(|id, _| meta.get(id).is_some_and(|status| status.alive));
+    let servers = self_reports.iter().filter(|(_, report)| report.port_taken);
     let servers = servers.filter_map(|(&id, _)| Some((NodeName::from(id), *routing.meta.get(&id)?)));
     let nodes = soft.ports_taken.iter();
     let nodes = nodes.filter_map(|&id| Some((NodeName::from(id), routing.address(id)?)));
     let ports_taken = servers.chain(nodes).collect();
-    let panicked = panicked(shared, &soft, &told)?;
-    let old_addresses = old_addresses(shared, &soft.configured, &told, &routing)?;
+    let panicked = panicked(shared, &soft, &self_reports)?;
+    let old_addresses = old_addresses(shared, &soft.configured, &self_reports, &routing)?;
     Ok(ClusterStatus {
         cluster: shared.cluster,
         leader: engine.leadership.leader,

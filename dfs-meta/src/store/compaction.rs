@@ -59,12 +59,12 @@ struct Excess {
 
 /// What the last copy took.
 #[derive(Clone, Copy, Debug, Default)]
-struct Settled {
+struct Baseline {
     rows_bytes: u64,
     database_bytes: u64,
 }
 
-impl Settled {
+impl Baseline {
     /// What these rows take in a new database, going by the last copy: no more than that took, and
     /// less if rows were removed since.
     fn least_bytes(self, rows_bytes: u64) -> u64 {
@@ -75,9 +75,9 @@ impl Settled {
 }
 
 /// Whether a database of this size is worth a copy.
-fn is_worth_it(disk: DiskRoom, rows_bytes: u64, database_bytes: u64, settled: Settled) -> bool {
+fn is_worth_it(disk: DiskRoom, rows_bytes: u64, database_bytes: u64, baseline: Baseline) -> bool {
     let excess = if disk.is_low() { WORTH_WHILE_LOW } else { WORTH };
-    let least_bytes = settled.least_bytes(rows_bytes);
+    let least_bytes = baseline.least_bytes(rows_bytes);
     database_bytes > excess.times.saturating_mul(least_bytes).saturating_add(excess.bytes)
 }
 
@@ -129,9 +129,9 @@ pub(super) struct Compaction {
     copy: Option<Copy>,
     /// An unused database, to be deleted when sled has closed it.
     left: Option<(PathBuf, Instant)>,
-    settled: Settled,
+    baseline: Baseline,
     /// The lack of space has been logged.
-    is_told: bool,
+    is_logged: bool,
     not_before: Option<Instant>,
 }
 
@@ -244,18 +244,18 @@ impl Compaction {
         }
         self.not_before = Some(now + LOOK_EVERY);
         let from_bytes = current.bytes_on_disk()?;
-        if !is_worth_it(disk, sum.bytes, from_bytes, self.settled) {
+        if !is_worth_it(disk, sum.bytes, from_bytes, self.baseline) {
             return Ok(());
         }
         if disk.free_bytes < needed(sum.bytes) {
-            if !self.is_told {
+            if !self.is_logged {
                 let (free_mib, needed_mib) = (disk.free_bytes >> 20, needed(sum.bytes) >> 20);
                 tracing::info!(free_mib, needed_mib, "there is no room to compact the applied state");
             }
-            self.is_told = true;
+            self.is_logged = true;
             return Ok(());
         }
-        self.is_told = false;
+        self.is_logged = false;
         match Database::open(next) {
             Ok((database, sum)) => {
                 self.copy = Some(Copy {
@@ -297,7 +297,7 @@ impl Compaction {
             to_mib = to_bytes >> 20,
             "the applied state was compacted"
         );
-        self.settled = Settled {
+        self.baseline = Baseline {
             rows_bytes: sum.bytes,
             database_bytes: to_bytes,
         };
@@ -479,8 +479,8 @@ mod tests {
             free_bytes: 900 * MIB,
             ..LOW
         };
-        let none = Settled::default();
-        let settled = |rows, database| Settled {
+        let none = Baseline::default();
+        let baseline = |rows, database| Baseline {
             rows_bytes: rows * MIB,
             database_bytes: database * MIB,
         };
@@ -490,15 +490,15 @@ mod tests {
         assert!(is_worth_it(roomy, MIB, 70 * MIB, none));
         assert!(!is_worth_it(LOW, 60 * MIB, 130 * MIB, none), "most of it is rows");
         assert!(
-            !is_worth_it(LOW, 20 * MIB, 100 * MIB, settled(20, 60)),
+            !is_worth_it(LOW, 20 * MIB, 100 * MIB, baseline(20, 60)),
             "it did not help before"
         );
         assert!(
-            is_worth_it(roomy, MIB, 90 * MIB, settled(60, 66)),
+            is_worth_it(roomy, MIB, 90 * MIB, baseline(60, 66)),
             "most rows were removed since the last copy"
         );
         assert!(
-            is_worth_it(roomy, 2 * MIB, 110 * MIB, settled(0, 8)),
+            is_worth_it(roomy, 2 * MIB, 110 * MIB, baseline(0, 8)),
             "an empty database has a size too"
         );
         assert_eq!(needed(20 * MIB), 52 * MIB);

@@ -164,7 +164,7 @@ impl Database {
 
     fn begin_close(&mut self) -> mpsc::Receiver<()> {
         // Nothing is ever sent.
-        let (closed, told) = mpsc::sync_channel(0);
+        let (closed, on_close) = mpsc::sync_channel(0);
         if let Some((tree, database)) = self.handles.take() {
             let close = move || {
                 // The database owns the files, so it is dropped last.
@@ -176,7 +176,7 @@ impl Database {
                 tracing::warn!(%error, "no thread to close the applied state in");
             }
         }
-        told
+        on_close
     }
 }
 

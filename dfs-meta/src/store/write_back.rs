@@ -41,7 +41,7 @@ const REST: u32 = 8;
 /// A store that commits to memory and writes to `S` in the background.
 pub struct WriteBack<S: Store> {
     shared: Arc<Shared<S>>,
-    carrier: Option<JoinHandle<()>>,
+    writer: Option<JoinHandle<()>>,
 }
 
 struct Shared<S> {
@@ -86,17 +86,17 @@ impl<S: Store> WriteBack<S> {
             work: Mutex::default(),
             changed: Condvar::new(),
         });
-        let carrying = Arc::clone(&shared);
-        let carrier = std::thread::Builder::new()
+        let for_writer = Arc::clone(&shared);
+        let writer = std::thread::Builder::new()
             .name("meta-store".into())
-            .spawn(move || carrying.carry())
+            .spawn(move || for_writer.write_batches())
             .map_err(|source| StoreError::Backend {
                 doing: "starting its thread",
                 source: Box::new(source),
             })?;
         Ok(Self {
             shared,
-            carrier: Some(carrier),
+            writer: Some(writer),
         })
     }
 
@@ -116,15 +116,15 @@ impl<S: Store> Drop for WriteBack<S> {
     fn drop(&mut self) {
         self.shared.work.lock().stop = true;
         self.shared.changed.notify_all();
-        if let Some(carrier) = self.carrier.take() {
-            let _ = carrier.join();
+        if let Some(writer) = self.writer.take() {
+            let _ = writer.join();
         }
     }
 }
 
 impl<S: Store> Shared<S> {
     /// The body of the writing thread.
-    fn carry(&self) {
+    fn write_batches(&self) {
         let mut is_compacting = false;
         loop {
             {
@@ -144,7 +144,7 @@ impl<S: Store> Shared<S> {
                 return;
             }
             let start = Instant::now();
-            let done = self.carry_oldest().and_then(|()| self.compact());
+            let done = self.write_oldest().and_then(|()| self.compact());
             let took = start.elapsed();
             match done {
                 Ok(more) => is_compacting = more,
@@ -171,7 +171,7 @@ impl<S: Store> Shared<S> {
 
     /// Lets the store below free space that it does not need. `true`: there is more to do.
     fn compact(&self) -> Result<bool, String> {
-        let compact = || self.below.compact(self.room.told());
+        let compact = || self.below.compact(self.room.report());
         match tolerated(compact) {
             Ok(done) => done.map_err(|error| dfs_common::Error::from(error).detail),
             Err(_) => Err("the store below panicked".to_owned()),
@@ -196,7 +196,7 @@ impl<S: Store> Shared<S> {
         true
     }
 
-    fn carry_oldest(&self) -> Result<(), String> {
+    fn write_oldest(&self) -> Result<(), String> {
         let Some(oldest) = self.pending.write().oldest() else {
             return Ok(());
         };

@@ -15,11 +15,11 @@ use std::path::{Path, PathBuf};
 
 use dfs_common::wire::storage::{Damage, DamageOutcome, FoundBy};
 use dfs_common::{Result, StoreId, Timestamp};
+use dfs_disk::usable_bytes;
 use parking_lot::Mutex;
 
 use super::damage::wall_clock;
 use super::directory_error::Step;
-use crate::disk::usable_bytes;
 
 const PREFIX: &str = "aside-";
 

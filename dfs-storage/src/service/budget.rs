@@ -133,8 +133,8 @@ impl Budget {
     /// in flight is finished even while copying is paused.
     pub(crate) fn wait(&mut self, now_ms: u64) -> Option<Duration> {
         self.refill(now_ms);
-        let owed = 1_u64.saturating_sub_signed(self.tokens);
-        (self.busy && owed > 0).then(|| Duration::from_millis((owed * 1_000).div_ceil(self.rate)))
+        let deficit = 1_u64.saturating_sub_signed(self.tokens);
+        (self.busy && deficit > 0).then(|| Duration::from_millis((deficit * 1_000).div_ceil(self.rate)))
     }
 
     /// Whether the copy of another chunk may start now.

@@ -79,17 +79,17 @@ pub(crate) fn wall_clock() -> Timestamp {
 impl Table {
     fn remember(&mut self, damage: Damage) {
         if self.remembered.len() >= MAX_REMEMBERED {
-            let settled = self
+            let ended = self
                 .remembered
                 .iter()
                 .position(|damage| damage.outcome != DamageOutcome::Open)
                 .unwrap_or(0);
-            self.remembered.remove(settled);
+            self.remembered.remove(ended);
         }
         self.remembered.push_back(damage);
     }
 
-    fn settle(&mut self, chunk: ChunkId, outcome: DamageOutcome) {
+    fn set_outcome(&mut self, chunk: ChunkId, outcome: DamageOutcome) {
         for damage in &mut self.remembered {
             let pending = matches!(damage.outcome, DamageOutcome::Open | DamageOutcome::Lost);
             if damage.chunk == Some(chunk) && pending {
@@ -167,12 +167,12 @@ impl DamageTable {
     }
 
     /// Removes a chunk that is sound again. Returns whether it was listed.
-    pub(crate) fn settled(&self, chunk: ChunkId, outcome: DamageOutcome) -> bool {
+    pub(crate) fn ended(&self, chunk: ChunkId, outcome: DamageOutcome) -> bool {
         let mut table = self.table.lock();
         let known = table.open.remove(&chunk).is_some();
         if known {
             table.mended += 1;
-            table.settle(chunk, outcome);
+            table.set_outcome(chunk, outcome);
         }
         known
     }
@@ -188,7 +188,7 @@ impl DamageTable {
         open.lost = true;
         open.retries = Backoff::new(LAST_RETRY, LAST_RETRY);
         open.due = Instant::now() + LAST_RETRY;
-        table.settle(chunk, DamageOutcome::Lost);
+        table.set_outcome(chunk, DamageOutcome::Lost);
         news
     }
 
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(table.due(), [chunk(1)]);
         assert_eq!((table.counts().open, table.counts().lost), (1, 0));
         let mended = DamageOutcome::Mended { from: StorageId(2) };
-        assert!(table.settled(chunk(1), mended) && !table.settled(chunk(1), mended));
+        assert!(table.ended(chunk(1), mended) && !table.ended(chunk(1), mended));
         assert_eq!(table.remembered()[0].outcome, mended);
         assert_eq!(
             (table.counts().found, table.counts().mended, table.counts().open),
@@ -272,7 +272,7 @@ mod tests {
         table.note(None, chunk(0), FoundBy::Read, String::new());
         for index in 1..=MAX_REMEMBERED as u32 {
             table.note(None, chunk(index), FoundBy::Read, String::new());
-            table.settled(chunk(index), DamageOutcome::Replaced);
+            table.ended(chunk(index), DamageOutcome::Replaced);
         }
         let remembered = table.remembered();
         assert_eq!(remembered.len(), MAX_REMEMBERED);

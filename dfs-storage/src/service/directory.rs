@@ -6,12 +6,12 @@ use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use dfs_common::{ClusterId, NodeName, Result, StoreId};
+use dfs_disk::usable_bytes;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::aside::{self, Aside};
 use super::directory_error::{DirectoryError, Step};
-use crate::disk::usable_bytes;
 
 /// Format of the directory as a whole. Its files have formats of their own.
 const FORMAT: u32 = 1;

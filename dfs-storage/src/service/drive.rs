@@ -17,9 +17,9 @@ use super::chain::Chain;
 use super::damage::wall_clock;
 use super::node::Node;
 use super::request_error::RequestError;
+use super::resync;
 use super::syncer::QueueFull;
 use crate::member_store::{self, View};
-use crate::resync;
 
 impl Chain {
     /// Passes a request to the core and waits for its answer.
@@ -71,13 +71,13 @@ impl Chain {
                 self.dispatch(node, effect);
             }
             for work in work.store {
-                inputs.extend(self.carry_out(node, work));
+                inputs.extend(self.execute(node, work));
             }
         }
     }
 
     /// Starts work in the store. Returns the input that reports its end if it has ended already.
-    fn carry_out(self: &Arc<Self>, node: &Arc<Node>, work: StoreWork) -> Option<Input> {
+    fn execute(self: &Arc<Self>, node: &Arc<Node>, work: StoreWork) -> Option<Input> {
         match work {
             StoreWork::Apply { after_ms, .. } if after_ms > 0 => {
                 let (chain, node) = (Arc::clone(self), Arc::clone(node));
@@ -108,15 +108,15 @@ impl Chain {
             _ => None,
         };
         let input = moved(member_store::size_bytes(&work), || {
-            let carry_out = || member_store::carry_out(&node.store, self.id(), work);
+            let execute = || member_store::execute(&node.store, self.id(), work);
             if is_write {
-                node.writes.measure(carry_out)
+                node.writes.measure(execute)
             } else {
-                carry_out()
+                execute()
             }
         });
         if let (Some(chunk), Input::InstallDone { result: Ok(()), .. }) = (replaced, &input) {
-            node.damage.settled(chunk, DamageOutcome::Replaced);
+            node.damage.ended(chunk, DamageOutcome::Replaced);
         }
         input
     }

@@ -11,6 +11,7 @@ use dfs_common::{
     BlockIndex, ChainId, ChunkId, CutEpoch, Epoch, Error, Level, MemberState, NodeName, Result, Role, RoutingTable,
     SessionId, StorageId, UserId, layout,
 };
+use dfs_replica::{Answer, EPOCH_WAIT_MS, Input, has_reached, session_expired, target};
 
 use super::blocking::blocking;
 use super::chain::Chain;
@@ -18,12 +19,10 @@ use super::node::Node;
 use super::request_error::RequestError;
 use super::scrubber;
 use super::syncer::let_disk_catch_up;
+use crate::reading::Read;
 use crate::store::DigestOf;
-use dfs_replica::{Answer, Input, ReadAsk, session_expired, target};
 
-/// How long a request from an epoch that this node does not know yet waits for the routing table
-/// that brings it.
-const EPOCH_WAIT: Duration = Duration::from_millis(500);
+const EPOCH_WAIT: Duration = Duration::from_millis(EPOCH_WAIT_MS);
 
 /// No request waits longer than this, whatever its sender allows.
 const MAX_DEADLINE: Duration = Duration::from_secs(30);
@@ -95,7 +94,7 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
 /// Returns the chain as soon as it has reached `epoch`, or in the epoch that it has after
 /// [`EPOCH_WAIT`].
 async fn chain_at(node: &Arc<Node>, id: ChainId, epoch: Epoch) -> Result<Arc<Chain>> {
-    let ready = |node: &Node| node.chain(id).filter(|chain| chain.epoch() >= epoch);
+    let ready = |node: &Node| node.chain(id).filter(|chain| has_reached(chain.epoch(), epoch));
     if let Some(chain) = ready(node) {
         return Ok(chain);
     }
@@ -243,8 +242,11 @@ async fn answer(
             check_chain(node, peer, request)?;
         }
     }
-    if let Some(ask) = ReadAsk::of(&request) {
-        return read(node, &at, epoch, ask, deadline).await;
+    if let Some(read) = Read::of(&request) {
+        check_read(read.ask.blocks)?;
+        at.ask(node, deadline, |waiter| Input::of(request, from, waiter, payload))
+            .await?;
+        return finish_read(node, &at, read, deadline).await;
     }
     let floor = node.routing().write_floor;
     match &mut request {
@@ -296,39 +298,17 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
     Ok((response, Bytes::new()))
 }
 
-async fn read(
+/// Completes a read that the member has admitted.
+async fn finish_read(
     node: &Arc<Node>,
     chain: &Arc<Chain>,
-    epoch: Epoch,
-    read: ReadAsk,
+    read: Read,
     deadline: Duration,
 ) -> Result<(StorageResponse, Bytes)> {
-    let ReadAsk {
-        chunk, first, blocks, ..
-    } = read;
-    check_read(blocks)?;
-    chain
-        .ask(node, deadline, |waiter| Input::AdmitRead { epoch, waiter, read })
-        .await?;
-    // The read may wait for the disk.
-    let data = blocking(usize::MAX, || node.store.read(chunk, first, blocks))
-        .inspect_err(|error| node.note_damage(chunk, FoundBy::Read, error))?;
-    let version = data.version;
-    chain
-        .ask(node, deadline, |waiter| Input::ReadDone {
-            epoch,
-            waiter,
-            read,
-            version,
-        })
-        .await?;
-    Ok((
-        StorageResponse::Read {
-            version,
-            runs: data.runs,
-        },
-        data.payload,
-    ))
+    let fetched = blocking(usize::MAX, || read.fetch(&node.store))
+        .inspect_err(|error| node.note_damage(read.ask.chunk, FoundBy::Read, error))?;
+    chain.ask(node, deadline, fetched.confirmation()).await?;
+    Ok(fetched.into_reply())
 }
 
 /// Reads blocks for another member of the chain, which needs them to mend its copy or to compare

@@ -52,7 +52,7 @@ pub(crate) async fn run(node: Arc<Node>) {
             }
             match attempt(&node, chunk).await {
                 Ok(Attempt::Sound(outcome)) => {
-                    if node.damage.settled(chunk, outcome) {
+                    if node.damage.ended(chunk, outcome) {
                         tracing::info!(%chunk, ?outcome, "sound again");
                     }
                 }

@@ -10,31 +10,31 @@
 
 mod aside;
 mod aside_removal;
-pub(crate) mod blocking;
+mod blocking;
 mod budget;
 mod capabilities;
 mod capacity;
-pub(crate) mod chain;
+mod chain;
 mod configure;
 mod damage;
 mod directory;
 mod directory_error;
 mod drive;
 mod handler;
-#[cfg(test)]
-mod in_process;
 mod lease;
 mod membership;
 mod mender;
 mod metrics;
 mod network;
-pub(crate) mod node;
+mod node;
 mod opening;
 mod options;
 mod quic;
 mod rebuild;
+mod reconcile;
 mod refusals;
 mod request_error;
+mod resync;
 mod running;
 mod scrub;
 mod scrubber;
@@ -44,6 +44,8 @@ mod signs;
 mod start_error;
 mod starts;
 mod syncer;
+#[cfg(test)]
+mod tests;
 mod upkeep;
 
 pub use lease::Lease;

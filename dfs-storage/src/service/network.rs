@@ -11,8 +11,9 @@ use bytes::Bytes;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, StorageId, Whereabouts};
+use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, StorageId};
 use dfs_net::BoxFuture;
+use dfs_net::group::{Hedged, Servers, hedge};
 use parking_lot::Mutex;
 
 pub(crate) type Answering<'a, T> = BoxFuture<'a, Result<T>>;
@@ -71,45 +72,27 @@ impl Reason for NetworkError {
 }
 
 #[derive(Debug)]
-struct Server {
-    id: MetaId,
-    at: Whereabouts,
-    /// At the last request it did not answer, answered late, or was not the leader. Its address may
-    /// then be out of date.
-    doubtful: bool,
-}
-
-#[derive(Debug)]
-pub(crate) struct Network {
+pub(crate) struct NodeNetwork {
     transport: Arc<dyn Transport>,
-    meta: Mutex<Vec<Server>>,
-    /// Addresses of the metadata servers in the configuration.
-    configured: BTreeMap<MetaId, SocketAddr>,
+    /// A server is in doubt if at the last request it did not answer, answered late, or was not the
+    /// leader. Its address may then be out of date.
+    meta: Mutex<Servers<bool>>,
     /// The server that last answered as leader: an index into `meta`.
     leader: AtomicUsize,
 }
 
-impl Network {
+impl NodeNetwork {
     pub(crate) fn new(transport: Arc<dyn Transport>, meta: Vec<(MetaId, SocketAddr)>) -> Self {
         Self {
             transport,
-            configured: meta.iter().copied().collect(),
-            meta: Mutex::new(
-                meta.into_iter()
-                    .map(|(id, address)| Server {
-                        id,
-                        at: Whereabouts::new(address),
-                        doubtful: false,
-                    })
-                    .collect(),
-            ),
+            meta: Mutex::new(Servers::new(meta)),
             leader: AtomicUsize::new(0),
         }
     }
 
     /// Addresses of the metadata servers in the configuration.
     pub(crate) fn configured(&self) -> BTreeMap<MetaId, SocketAddr> {
-        self.configured.clone()
+        self.meta.lock().configured().clone()
     }
 
     pub(crate) fn is_port_taken(&self) -> bool {
@@ -144,7 +127,7 @@ impl Network {
                 match self.ask_with_hedge(first, request, deadline).await {
                     (at, Ok(MetaResponse::NotLeader { leader })) => {
                         last = NetworkError::NotLeader(self.server(at).0).into();
-                        self.meta.lock()[at].doubtful = true;
+                        self.meta.lock()[at].doubt = true;
                         let hinted = leader.and_then(|(id, address)| self.learn(id, address));
                         self.leader
                             .store(hinted.unwrap_or((at + 1) % servers), Ordering::Relaxed);
@@ -183,27 +166,24 @@ impl Network {
     /// addresses of all metadata servers.
     fn answered(&self, at: usize, table: Option<&RoutingTable>) {
         let mut meta = self.meta.lock();
-        meta[at].doubtful = false;
-        let Some(table) = table else { return };
-        for server in meta.iter_mut() {
-            if let Some(&address) = table.meta.get(&server.id) {
-                server.at.hear(address);
-            }
+        meta[at].doubt = false;
+        if let Some(table) = table {
+            meta.hear(&table.meta);
         }
     }
 
     fn note_failure(&self, at: usize) {
         let server = &mut self.meta.lock()[at];
-        server.doubtful = true;
+        server.doubt = true;
         server.at.failed();
     }
 
     /// Takes the address of a metadata server from another one's hint. Returns its index.
     fn learn(&self, id: MetaId, address: SocketAddr) -> Option<usize> {
         let mut meta = self.meta.lock();
-        let at = meta.iter().position(|server| server.id == id)?;
-        if meta[at].doubtful {
-            meta[at].doubtful = !meta[at].at.learn(address);
+        let at = meta.position(id)?;
+        if meta[at].doubt {
+            meta[at].doubt = !meta[at].at.learn(address);
         }
         Some(at)
     }
@@ -226,21 +206,16 @@ impl Network {
         if waits || servers == 1 {
             return preferred.await;
         }
-        tokio::select! {
-            answer = &mut preferred => return answer,
-            () = tokio::time::sleep(HEDGE_AFTER) => {}
-        }
-        self.meta.lock()[first].doubtful = true;
-        let other = ask((first + 1) % servers);
-        tokio::pin!(other);
-        tokio::select! {
-            answer = &mut preferred => answer,
-            answer = &mut other => match answer {
-                // The second answer wins, unless it only names the server that was asked first as
-                // leader.
-                (_, Ok(MetaResponse::NotLeader { leader: Some(named) })) if named == self.server(first) => preferred.await,
-                answer => answer,
-            },
+        let second = || {
+            self.meta.lock()[first].doubt = true;
+            ask((first + 1) % servers)
+        };
+        match hedge(preferred.as_mut(), HEDGE_AFTER, second).await {
+            // The second answer wins, unless it only names the first server as the leader.
+            Hedged::Second((_, Ok(MetaResponse::NotLeader { leader: Some(named) }))) if named == self.server(first) => {
+                preferred.await
+            }
+            Hedged::First(answer) | Hedged::Second(answer) => answer,
         }
     }
 }

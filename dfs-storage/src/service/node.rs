@@ -22,7 +22,7 @@ use super::capabilities::Capabilities;
 use super::chain::Chain;
 use super::damage::DamageTable;
 use super::lease::Lease;
-use super::network::Network;
+use super::network::NodeNetwork;
 use super::refusals::Refusals;
 use super::scrub::Scrub;
 use super::sessions::Sessions;
@@ -38,7 +38,7 @@ pub(crate) struct Node {
     pub(crate) incarnation: Incarnation,
     pub(crate) advertised: SocketAddr,
     pub(crate) store: ChunkStore,
-    pub(crate) network: Network,
+    pub(crate) network: NodeNetwork,
     pub(crate) syncer: Syncer,
     pub(crate) runtime: Handle,
     pub(crate) lease: Lease,

@@ -6,15 +6,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use dfs_common::{ClusterId, Error, Incarnation, NodeName, Result, StorageId, StoreId};
+use dfs_disk::{Disk, RealDisk};
 use tokio_util::sync::CancellationToken;
 
 use super::directory::DataDirectory;
-use super::network::Network;
+use super::network::NodeNetwork;
 use super::options::StorageOptions;
 use super::rebuild::{Me, Verdict, wait_for_verdict};
 use super::start_error::StartError;
 use super::starts;
-use crate::disk::{Disk, RealDisk};
 use crate::store::{ChunkStore, RecoveryReport, Rot, StoreOptions};
 
 /// Complete copies that other nodes must have of each chain before a condemned store is given up:
@@ -79,7 +79,7 @@ pub(super) async fn rebuild(
     held: Held,
     owner: Owner,
     reason: String,
-    (network, address): (&Network, SocketAddr),
+    (network, address): (&NodeNetwork, SocketAddr),
     shutdown: &CancellationToken,
 ) -> Result<Opened> {
     tracing::error!(reason, "the store cannot be trusted: it is rebuilt from the peers");

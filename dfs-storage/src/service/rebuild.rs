@@ -16,7 +16,7 @@ use dfs_common::wire::meta::{Heartbeat, MetaRequest, MetaResponse, Signs};
 use dfs_common::{Incarnation, Result, RoutingTable, RoutingVersion, StorageId, StoreId};
 use tokio_util::sync::CancellationToken;
 
-use super::network::Network;
+use super::network::NodeNetwork;
 use crate::condemned::chains_that_need;
 
 /// Pause between two heartbeats that ask how the chains stand.
@@ -47,7 +47,7 @@ pub(super) enum Verdict {
 /// Waits until each of the node's chains has `copies` complete copies on other nodes, or an
 /// administrator trusts the store.
 pub(super) async fn wait_for_verdict(
-    network: &Network,
+    network: &NodeNetwork,
     me: Me,
     copies: usize,
     reason: &str,
@@ -89,7 +89,7 @@ enum Heard {
 }
 
 /// Reports the fault to the metadata group and returns its answer.
-async fn ask(network: &Network, me: Me, reason: &str) -> Result<Heard> {
+async fn ask(network: &NodeNetwork, me: Me, reason: &str) -> Result<Heard> {
     let heartbeat = MetaRequest::Heartbeat(Heartbeat {
         sessions: 0,
         configured: network.configured(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use dfs_common::{Error, Result, RoutingTable, StorageId};
 use dfs_replica::Input;
-use dfs_tasks::panic_if_told;
+use dfs_tasks::panic_if_requested;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -18,7 +18,7 @@ use super::capabilities::Capabilities;
 use super::damage::DamageTable;
 use super::directory::DataDirectory;
 use super::lease::Lease;
-use super::network::Network;
+use super::network::NodeNetwork;
 use super::node::Node;
 use super::opening::Opened;
 use super::refusals::Refusals;
@@ -50,7 +50,7 @@ impl Running {
         opened: Opened,
         id: StorageId,
         advertised: SocketAddr,
-        network: Network,
+        network: NodeNetwork,
         scrub_bytes_per_s: Option<u64>,
     ) -> Result<Self> {
         let syncs = Arc::<Meter>::default();
@@ -140,7 +140,7 @@ async fn ticks(node: Arc<Node>) {
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        panic_if_told("storage");
+        panic_if_requested("storage");
         node.budget.lock().judge(node.lease.now_ms());
         let chains: Vec<_> = node.chains.read().values().cloned().collect();
         for chain in chains {

@@ -10,7 +10,7 @@ use dfs_metrics::Readings;
 use dfs_net::{BoxFuture, Endpoint};
 use tokio_util::sync::CancellationToken;
 
-use super::network::{Network, Transport};
+use super::network::{NodeNetwork, Transport};
 use super::opening::{Opening, Owner, open_store, rebuild};
 use super::options::{Ended, StorageOptions};
 use super::quic::{QuicTransport, StorageService};
@@ -20,7 +20,7 @@ use super::{capacity, metrics};
 
 /// How long a faulty node keeps running so that its heartbeats report the fault. One is enough; the
 /// others are there in case it is lost.
-const FAULT_TOLD: Duration = Duration::from_millis(300);
+const FAULT_REPORT_TIME: Duration = Duration::from_millis(300);
 
 /// How long a server that has run out of something waits for its connections to close.
 const CLOSE_WAIT: Duration = Duration::from_secs(2);
@@ -74,7 +74,7 @@ impl StorageServer {
         let address = endpoint.local_address();
         let advertised = options.advertise.unwrap_or(address);
         let transport: Arc<dyn Transport> = Arc::new(QuicTransport::new(endpoint.clone()));
-        let network = || Network::new(Arc::clone(&transport), options.config.meta_addresses().collect());
+        let network = || NodeNetwork::new(Arc::clone(&transport), options.config.meta_addresses().collect());
         let opened = match opening {
             Opening::Done(opened) => *opened,
             Opening::Condemned(held, reason) => {
@@ -164,7 +164,7 @@ impl StorageServer {
             () = failed => {
                 // Heartbeats report the fault first, so that the metadata group reconfigures the
                 // chains at once.
-                tokio::time::sleep(FAULT_TOLD).await;
+                tokio::time::sleep(FAULT_REPORT_TIME).await;
                 let ended = self.faulty();
                 if matches!(ended, Ended::Short { .. }) {
                     // The resource may stay short for a while, so this process releases what it

@@ -139,9 +139,9 @@ mod tests {
     };
 
     use super::*;
-    use crate::disk::SimDisk;
-    use crate::disk::sim::{Image, Operation};
     use crate::store::{StoreError, StoreOptions};
+    use dfs_disk::SimDisk;
+    use dfs_disk::sim::{Image, Operation};
 
     const CHUNK: ChunkId = ChunkId::new(DataId::numbered(7), ChunkIndex(0));
     const WRITE_BYTES: u64 = 64 * (BLOCK_SIZE_BYTES + SEAL_SIZE_BYTES) as u64;

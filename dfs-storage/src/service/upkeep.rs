@@ -31,12 +31,12 @@ pub(super) async fn run(node: Arc<Node>) {
         let store = node.store.clone();
         let stopping = node.stopping.clone();
         let step = move || {
-            let owed = Cell::new(Duration::ZERO);
+            let since_pause = Cell::new(Duration::ZERO);
             store.maintain(&|took| {
                 // Short parts are added up, so that not every one of them costs a pause.
-                let work = owed.get() + took;
+                let work = since_pause.get() + took;
                 let pauses = work > UPKEEP_BUSY / UPKEEP_SHARE;
-                owed.set(if pauses { Duration::ZERO } else { work });
+                since_pause.set(if pauses { Duration::ZERO } else { work });
                 let pause = if pauses { upkeep_pause(work) } else { Duration::ZERO };
                 (!stopping.is_cancelled()).then_some(pause)
             })

@@ -3,8 +3,7 @@
 use std::io;
 
 use dfs_common::{BlockIndex, ChainId, ChunkId, DiskCall, Error, ErrorCode, Meaning, Scarce};
-
-use crate::disk::meaning;
+use dfs_disk::meaning;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {

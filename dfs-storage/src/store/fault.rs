@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use dfs_common::{Meaning, Scarce};
+use dfs_disk::{Disk, meaning};
 
 use super::error::StoreError;
-use crate::disk::{Disk, meaning};
 
 /// File that marks a store whose medium failed in an earlier run.
 pub(super) const POISON_FILE: &str = "poisoned";

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use dfs_common::version::MAX_EARLIER_EPOCHS;
 use dfs_common::wire::storage::{BlockRun, ChunkMemory, Origin, Remembered};
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVector, ChunkVersion, CutEpoch, HybridClock};
+use dfs_disk::DiskFile;
 
 use super::format::{
     Lsn, RECORD_HEADER_BYTES, Reader, Sequence, Writer, data_bytes, level_code, level_from, record_length_bytes,
 };
 use super::types::REMEMBERED_REQUESTS;
-use crate::disk::DiskFile;
 
 /// Consecutive blocks of one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -347,7 +347,7 @@ pub(super) struct Sealed {
 
 /// What a record does to the index.
 #[derive(Clone, Debug)]
-pub(super) enum Effect {
+pub(super) enum IndexChange {
     Write(Extent),
     /// These blocks become holes.
     Punch(Range<u32>),
@@ -367,7 +367,7 @@ pub(super) struct Publication {
     pub(super) sequence: Sequence,
     pub(super) version: ChunkVersion,
     pub(super) origin: Origin,
-    pub(super) effect: Effect,
+    pub(super) effect: IndexChange,
 }
 
 #[derive(Default)]
@@ -518,9 +518,9 @@ impl Index {
             effect,
         } = publication;
         match effect {
-            Effect::Data => {}
-            Effect::Drop => self.forget(chunk),
-            Effect::State(mut entry) => {
+            IndexChange::Data => {}
+            IndexChange::Drop => self.forget(chunk),
+            IndexChange::State(mut entry) => {
                 self.forget(chunk);
                 entry.version = version;
                 entry.lsn = lsn;
@@ -529,7 +529,7 @@ impl Index {
                 self.add_base(sequence, entry.base_bytes);
                 self.restore(chain, chunk, entry);
             }
-            Effect::Write(_) | Effect::Punch(_) | Effect::Remove => {
+            IndexChange::Write(_) | IndexChange::Punch(_) | IndexChange::Remove => {
                 // A chunk belongs to one chain; the caller has checked that.
                 let chain = *self.chain_of.entry(chunk).or_insert(chain);
                 let mut is_new = false;
@@ -544,15 +544,15 @@ impl Index {
                 let was_live = !is_new && !entry.removed;
                 entry.lsn = lsn;
                 entry.advance(origin, version);
-                if !matches!(effect, Effect::Write(_)) {
+                if !matches!(effect, IndexChange::Write(_)) {
                     entry.trimmed = version;
                 }
                 let (taken, put) = match effect {
-                    Effect::Write(extent) => {
+                    IndexChange::Write(extent) => {
                         entry.removed = false;
                         entry.replace(extent.first.0, extent.end(), Some(extent))
                     }
-                    Effect::Punch(blocks) => entry.replace(blocks.start, blocks.end, None),
+                    IndexChange::Punch(blocks) => entry.replace(blocks.start, blocks.end, None),
                     _ => {
                         entry.removed = true;
                         entry.health = Health::Sound;

@@ -13,7 +13,7 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, HybridClo
 
 use super::error::StoreError;
 use super::format::{Kind, checksums, payload_bytes};
-use super::index::{Effect, Entry, Extent};
+use super::index::{Entry, Extent, IndexChange};
 use super::log::{Draft, Log, Staged};
 use super::types::Urgency;
 
@@ -119,7 +119,7 @@ impl Log {
         let mut placed = None;
         self.append(&draft, &sums, payload, |file, offset| {
             placed = Some((file.sequence, offset));
-            Effect::Data
+            IndexChange::Data
         })?;
         let (sequence, offset) = placed.unwrap_or_default();
         Ok(Extent {
@@ -151,7 +151,7 @@ impl Log {
             };
             entry.set_memory(memory);
             staged = Some(copy);
-            Some((entry.seal_state(), Effect::State(entry)))
+            Some((entry.seal_state(), IndexChange::State(entry)))
         });
         self.release(staged.as_ref());
         if appended? { Ok(()) } else { Err(not_begun(chunk)) }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use dfs_disk::{Disk, DiskFile};
+
 use super::error::StoreError;
 use super::format::{
     DATA_START, Lsn, RECORD_HEADER_BYTES, RecordHeader, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead,
@@ -12,7 +14,6 @@ use super::index::SegmentFile;
 use super::scan::{Scan, scan};
 use super::segments::{FreeSegment, Geometry, segment_name, segment_slot, write_synced};
 use super::types::{RecoveryReport, Rot};
-use crate::disk::{Disk, DiskFile};
 
 /// How many sequence numbers are tried to restore a damaged header, newest first. They cover weeks
 /// of writing.

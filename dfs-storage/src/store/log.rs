@@ -18,6 +18,7 @@ use std::time::Duration;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::Origin;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, Scarce};
+use dfs_disk::{Disk, meaning};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
 use super::error::StoreError;
@@ -25,12 +26,11 @@ use super::fault::{Fault, Shortage};
 use super::format::{
     DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RecordHeader, SegmentHeader, SegmentState, Sequence, record_length_bytes,
 };
-use super::index::{Effect, Extent, Index, Publication, Sealed, Segment, SegmentFile};
+use super::index::{Extent, Index, IndexChange, Publication, Sealed, Segment, SegmentFile};
 use super::quiet::Quiet;
 use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS, segment_name};
 use super::start::Start;
 use super::types::{StoreOptions, Urgency};
-use crate::disk::{Disk, meaning};
 
 /// A record to be appended; `blocks`, `first` and `last_length_bytes` as in [`RecordHeader`].
 #[derive(Clone, Copy, Debug)]
@@ -122,7 +122,7 @@ pub(super) struct Log {
     pub(super) checkpoint_interval_bytes: u64,
 }
 
-struct Place {
+struct Reserved {
     file: Arc<SegmentFile>,
     offset: u32,
     lsn: Lsn,
@@ -185,7 +185,7 @@ impl Log {
         draft: &Draft,
         meta: &[u8],
         payload: &[u8],
-        effect: impl FnOnce(&Arc<SegmentFile>, u32) -> Effect,
+        effect: impl FnOnce(&Arc<SegmentFile>, u32) -> IndexChange,
     ) -> Result<(), StoreError> {
         let mut state = self.lock();
         self.wait_for(&mut state, |state| state.frozen != Some(draft.chunk))?;
@@ -202,7 +202,7 @@ impl Log {
     pub(super) fn append_state(
         &self,
         mut draft: Draft,
-        build: impl FnOnce(&mut Draft, &mut State, &Index) -> Option<(Vec<u8>, Effect)>,
+        build: impl FnOnce(&mut Draft, &mut State, &Index) -> Option<(Vec<u8>, IndexChange)>,
     ) -> Result<bool, StoreError> {
         let chunk = draft.chunk;
         let mut state = self.lock();
@@ -237,7 +237,7 @@ impl Log {
         }
     }
 
-    fn reserve(&self, state: &mut State, draft: &Draft, length: usize) -> Result<Place, StoreError> {
+    fn reserve(&self, state: &mut State, draft: &Draft, length: usize) -> Result<Reserved, StoreError> {
         state.check()?;
         if length > self.largest_record_bytes() {
             return Err(StoreError::Invalid {
@@ -262,7 +262,7 @@ impl Log {
         let entry = state.pending_chunks.entry(draft.chunk).or_default();
         *entry = (entry.0 + 1, after);
         state.pending.push_back(Pending { done: None });
-        let place = Place {
+        let place = Reserved {
             file: Arc::clone(&state.active),
             offset: state.offset,
             lsn,
@@ -402,10 +402,10 @@ impl Log {
     fn write(
         &self,
         draft: &Draft,
-        place: &Place,
+        place: &Reserved,
         meta: &[u8],
         payload: &[u8],
-        effect: Effect,
+        effect: IndexChange,
     ) -> Result<(), StoreError> {
         let header = RecordHeader {
             kind: draft.kind,

@@ -13,17 +13,17 @@ use std::time::{Duration, Instant};
 
 use dfs_common::wire::storage::BlockRun;
 use dfs_common::{ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, Scarce};
+use dfs_disk::{DiskFile, meaning};
 
 use super::checkpoint::{self, CHECKPOINT_FILE, Chunks, SegmentEntry};
 use super::error::StoreError;
 use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, Sequence};
-use super::index::{Effect, Extent, Sealed, SegmentFile};
+use super::index::{Extent, IndexChange, Sealed, SegmentFile};
 use super::log::{Draft, Log, State};
 use super::read::read_extent;
 use super::scan::scan;
 use super::segments::{FreeSegment, RESERVE_SEGMENTS, free_header, segment_name};
 use super::types::{MaintainReport, Urgency};
-use crate::disk::{DiskFile, meaning};
 
 /// A segment is compacted when less than this part of it is live.
 const COMPACT_BELOW_PERCENT: u64 = 50;
@@ -427,7 +427,7 @@ impl Log {
                 let older =
                     index.segments.range(..sequence).next().is_some() || state.checkpointed < victim.sealed.last;
                 draft.kind = Kind::Drop;
-                return older.then(|| (Vec::new(), Effect::Drop));
+                return older.then(|| (Vec::new(), IndexChange::Drop));
             };
             if entry.base > sequence && entry.extents.iter().all(|extent| extent.sequence != sequence) {
                 return None;
@@ -444,7 +444,7 @@ impl Log {
             if lost.is_some() {
                 return None;
             }
-            Some((entry.seal_state(), Effect::State(entry)))
+            Some((entry.seal_state(), IndexChange::State(entry)))
         })?;
         match lost {
             None => Ok(()),

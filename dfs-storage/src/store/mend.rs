@@ -12,7 +12,7 @@ use dfs_common::{BlockIndex, ChunkId, ChunkVersion};
 
 use super::error::StoreError;
 use super::format::{CHECKSUM_BYTES, block_checksum, blocks_of, payload_bytes};
-use super::index::{Effect, Extent, Health, SegmentFile};
+use super::index::{Extent, Health, IndexChange, SegmentFile};
 use super::log::{Draft, Log};
 use super::read::{locate, read_unchecked};
 use super::types::Urgency;
@@ -133,7 +133,7 @@ impl Log {
             }
             draft.version = entry.version;
             draft.chain = index.chain_of(chunk).unwrap_or(chain);
-            Some((entry.seal_state(), Effect::State(entry)))
+            Some((entry.seal_state(), IndexChange::State(entry)))
         })?;
         // The damaged blocks do not count any more, so their segments may be compacted again.
         let mut index = self.index.write();

@@ -48,17 +48,17 @@ use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, CutEpoch, DataId, HybridClock, RequestId,
     Scarce, StoreId,
 };
+use dfs_disk::Disk;
 
 use self::checkpoint::CHECKPOINT_FILE;
 use self::fault::POISON_FILE;
 use self::format::{Kind, Superblock, checksums, payload_bytes};
-use self::index::{Effect, Entry, Extent, Health, Index};
+use self::index::{Entry, Extent, Health, Index, IndexChange};
 use self::install::check_blocks;
 use self::log::{Draft, Log};
 use self::segments::{Geometry, RESERVE_SEGMENTS, segment_slot};
 use self::superblock::{SUPERBLOCK_COPY_FILE, SUPERBLOCK_FILE, heal_superblock, superblock};
 use self::types::Urgency;
-use crate::disk::Disk;
 
 pub use error::StoreError;
 pub use types::{
@@ -216,13 +216,14 @@ impl ChunkStore {
             ..Draft::state(chain, chunk, version)
         };
         match *mutation {
-            Mutation::Remove => self.log.append(&draft, &[], &[], |_, _| Effect::Remove),
+            Mutation::Remove => self.log.append(&draft, &[], &[], |_, _| IndexChange::Remove),
             Mutation::Punch { first, blocks } => {
                 draft.kind = Kind::Punch;
                 draft.first = first;
                 draft.blocks = blocks;
                 let end = first.0.saturating_add(blocks);
-                self.log.append(&draft, &[], &[], |_, _| Effect::Punch(first.0..end))
+                self.log
+                    .append(&draft, &[], &[], |_, _| IndexChange::Punch(first.0..end))
             }
             Mutation::Write {
                 first,
@@ -246,7 +247,7 @@ impl ChunkStore {
                 let sums = checksums(chunk, version, first, blocks, payload);
                 self.with_room(|| {
                     self.log.append(&draft, &sums, payload, |file, offset| {
-                        Effect::Write(Extent {
+                        IndexChange::Write(Extent {
                             sequence: file.sequence,
                             version,
                             offset,
@@ -542,7 +543,7 @@ impl ChunkStore {
         };
         self.log
             .append_state(draft, |_, _, index| {
-                index.get(chunk).map(|_| (Vec::new(), Effect::Drop))
+                index.get(chunk).map(|_| (Vec::new(), IndexChange::Drop))
             })
             .map(drop)
     }
@@ -562,7 +563,7 @@ impl ChunkStore {
             };
             self.log.append_state(draft, |_, _, index| {
                 let entry = index.get(chunk)?;
-                (entry.is_gone() && entry.version == version).then(|| (Vec::new(), Effect::Drop))
+                (entry.is_gone() && entry.version == version).then(|| (Vec::new(), IndexChange::Drop))
             })?;
         }
         Ok(())

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use dfs_common::{ChunkId, DiskCall};
+use dfs_disk::Disk;
 
 use super::checkpoint::{self, CHECKPOINT_FILE, SegmentTable};
 use super::error::StoreError;
@@ -25,7 +26,6 @@ use super::scan::Scan;
 use super::segments::{FreeSegment, Geometry, free_header, segment_name, write_synced};
 use super::start::Start;
 use super::types::{RecoveryReport, Rot};
-use crate::disk::Disk;
 
 pub(super) struct Recovered {
     pub(super) index: Index,

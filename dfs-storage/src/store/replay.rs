@@ -7,7 +7,7 @@ use dfs_common::wire::storage::Origin;
 use dfs_common::{ChunkId, CutEpoch};
 
 use super::format::{DATA_START, Kind, Lsn, Sequence};
-use super::index::{Effect, Extent, Health, Index, Publication};
+use super::index::{Extent, Health, Index, IndexChange, Publication};
 use super::inventory::Found;
 use super::scan::{Scan, ScannedRecord};
 use super::segments::segment_name;
@@ -161,7 +161,7 @@ impl Replay {
             .get(header.chunk)
             .is_some_and(|entry| entry.health == Health::Incomplete);
         let effect = match header.kind {
-            Kind::Write => Effect::Write(Extent {
+            Kind::Write => IndexChange::Write(Extent {
                 sequence: found.header.sequence,
                 version: header.version,
                 offset: record.offset,
@@ -171,11 +171,11 @@ impl Replay {
                 blocks: header.blocks as u16,
                 last_length_bytes: header.last_length_bytes as u16,
             }),
-            Kind::Punch => Effect::Punch(header.punched()),
-            Kind::Remove => Effect::Remove,
-            Kind::Data => Effect::Data,
-            Kind::State => Effect::State(record.state.clone().unwrap_or_default()),
-            Kind::Drop => Effect::Drop,
+            Kind::Punch => IndexChange::Punch(header.punched()),
+            Kind::Remove => IndexChange::Remove,
+            Kind::Data => IndexChange::Data,
+            Kind::State => IndexChange::State(record.state.clone().unwrap_or_default()),
+            Kind::Drop => IndexChange::Drop,
         };
         index.publish(Publication {
             chain: header.chain,

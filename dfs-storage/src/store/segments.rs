@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use dfs_common::{ClusterId, DiskCall, StorageId, StoreId};
+use dfs_disk::DiskFile;
 
 use super::error::StoreError;
 use super::format::{Lsn, SegmentHeader, SegmentState, Sequence};
-use crate::disk::DiskFile;
 
 /// Segments that are reserved for removals, truncations and compaction, so that a full store can
 /// always be emptied.

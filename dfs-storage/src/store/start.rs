@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use dfs_common::{DiskCall, Meaning};
+use dfs_disk::{Disk, meaning};
 
 use super::error::StoreError;
 use super::format::{DATA_START, Lsn, SegmentHeader, SegmentState, Sequence};
 use super::index::{Index, Segment, SegmentFile};
 use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS, segment_name, write_synced};
-use crate::disk::{Disk, meaning};
 
 /// State of the log after recovery.
 pub(super) struct Start {

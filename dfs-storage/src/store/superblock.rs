@@ -2,11 +2,12 @@
 
 use std::io;
 
+use dfs_disk::Disk;
+
 use super::error::StoreError;
 use super::format::{DATA_START, FORMAT_VERSION, Superblock, SuperblockFault};
 use super::segments::segment_slot;
 use super::types::StoreOptions;
-use crate::disk::Disk;
 
 pub(super) const SUPERBLOCK_FILE: &str = "superblock";
 

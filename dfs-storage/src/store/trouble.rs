@@ -5,11 +5,11 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use dfs_common::{Backoff, DiskCall, Meaning, Scarce};
+use dfs_disk::meaning;
 
 use super::error::StoreError;
 use super::fault::{Fault, mark};
 use super::log::{Log, State};
-use crate::disk::meaning;
 
 /// Pauses before a write is repeated that lacked a resource.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));

@@ -81,7 +81,7 @@ fn may_leave_out<'a, V: Value + 'a>(removed: &Operation<V>, mut left: impl Itera
         return true;
     };
     !left.any(|operation| {
-        operation.tells_of() == Some(value)
+        operation.observes() == Some(value)
             || matches!(
                 operation.action,
                 Action::Cas {

@@ -84,7 +84,7 @@ impl<V> Operation<V> {
     }
 
     /// The value that it shows to be present, or absent if it is a CAS that did not swap.
-    pub(crate) fn tells_of(&self) -> Option<&V> {
+    pub(crate) fn observes(&self) -> Option<&V> {
         match &self.action {
             Action::Write(_) => None,
             Action::Read(value) | Action::Cas { expected: value, .. } => Some(value),

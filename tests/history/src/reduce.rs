@@ -15,7 +15,7 @@ use crate::operation::{Action, Operation, Value};
 #[derive(Default)]
 struct Seen {
     puts: usize,
-    told_of: bool,
+    is_observed: bool,
     found_by: Option<u64>,
 }
 
@@ -28,9 +28,9 @@ pub(crate) fn reduce<V: Value>(operations: &[Operation<V>], initial: &V) -> Vec<
         if let Some(value) = operation.puts() {
             seen.entry(value).or_default().puts += 1;
         }
-        if let Some(value) = operation.tells_of() {
+        if let Some(value) = operation.observes() {
             let entry = seen.entry(value).or_default();
-            entry.told_of = true;
+            entry.is_observed = true;
             if operation.finds().is_some()
                 && let Some(returned) = operation.returned
             {
@@ -48,7 +48,7 @@ pub(crate) fn reduce<V: Value>(operations: &[Operation<V>], initial: &V) -> Vec<
             },
             None,
         ) => false,
-        (Action::Write(value) | Action::Cas { new: value, .. }, None) => absence_matters || seen[value].told_of,
+        (Action::Write(value) | Action::Cas { new: value, .. }, None) => absence_matters || seen[value].is_observed,
         (_, Some(_)) => true,
     };
     let bounded = |operation: &Operation<V>| {

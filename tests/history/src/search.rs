@@ -41,10 +41,10 @@ pub(crate) fn search<V: Value>(operations: &[Operation<V>], initial: &V, budget:
     let initial = name(&mut names, initial);
     let found = found(operations);
     let refusals = operations.iter().filter(|operation| operation.is_refused_cas());
-    let missed: BTreeSet<&V> = refusals.filter_map(Operation::tells_of).collect();
+    let missed: BTreeSet<&V> = refusals.filter_map(Operation::observes).collect();
     let spare = |operation: &Operation<V>| match operation.puts() {
         Some(value) if operation.returned.is_some() || found.contains(value) => None,
-        Some(value) if missed.contains(value) => Some(Spare::Told),
+        Some(value) if missed.contains(value) => Some(Spare::Observed),
         Some(_) => Some(Spare::Alike),
         None => None,
     };
@@ -87,9 +87,9 @@ fn name<V: Value>(names: &mut BTreeMap<V, u32>, value: &V) -> u32 {
 
 fn step<V: Value>(names: &mut BTreeMap<V, u32>, operation: &Operation<V>) -> Step {
     let effect = match &operation.action {
-        Action::Read(value) => Effect::Read(name(names, value)),
-        Action::Write(value) => Effect::Write(name(names, value)),
-        Action::Cas { expected, new, swapped } => Effect::Cas {
+        Action::Read(value) => Transition::Read(name(names, value)),
+        Action::Write(value) => Transition::Write(name(names, value)),
+        Action::Cas { expected, new, swapped } => Transition::Cas {
             expected: name(names, expected),
             new: name(names, new),
             // Without an end there was no answer, whatever the record says.
@@ -105,7 +105,7 @@ fn step<V: Value>(names: &mut BTreeMap<V, u32>, operation: &Operation<V>) -> Ste
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Effect {
+enum Transition {
     Read(u32),
     Write(u32),
     Cas {
@@ -117,7 +117,7 @@ enum Effect {
 
 #[derive(Clone, Copy, Debug)]
 struct Step {
-    effect: Effect,
+    effect: Transition,
     called: u64,
     returned: Option<u64>,
     spare: Option<Spare>,
@@ -129,16 +129,16 @@ enum Spare {
     /// No other operation mentions the value.
     Alike,
     /// A refused CAS shows that the value was absent.
-    Told,
+    Observed,
 }
 
 impl Step {
     /// The value after this operation, if the operation can come next.
     fn apply(&self, value: u32) -> Option<u32> {
         match self.effect {
-            Effect::Read(seen) => (seen == value).then_some(value),
-            Effect::Write(new) => Some(new),
-            Effect::Cas { expected, new, swapped } => match (expected == value, swapped) {
+            Transition::Read(seen) => (seen == value).then_some(value),
+            Transition::Write(new) => Some(new),
+            Transition::Cas { expected, new, swapped } => match (expected == value, swapped) {
                 (true, Some(true) | None) => Some(new),
                 (false, Some(false)) => Some(value),
                 // An unanswered CAS that does not swap has no visible effect, so it is never
@@ -151,7 +151,7 @@ impl Step {
     fn is_refused_cas(&self) -> bool {
         matches!(
             self.effect,
-            Effect::Cas {
+            Transition::Cas {
                 swapped: Some(false),
                 ..
             }
@@ -160,7 +160,7 @@ impl Step {
 
     /// Whether it fits now and leaves the value unchanged.
     fn is_free(&self, value: u32) -> bool {
-        (matches!(self.effect, Effect::Read(_)) || self.is_refused_cas()) && self.apply(value).is_some()
+        (matches!(self.effect, Transition::Read(_)) || self.is_refused_cas()) && self.apply(value).is_some()
     }
 
     /// Whether it is a refused CAS that needs another value to be there first.
@@ -259,7 +259,7 @@ impl Searcher {
         let wanted = self
             .unplaced(horizon)
             .any(|other| self.steps[other].is_held_up(self.value));
-        wanted && (spare == Spare::Told || !before.any(alike))
+        wanted && (spare == Spare::Observed || !before.any(alike))
     }
 
     fn free(&self, horizon: u64) -> Option<usize> {

@@ -6,13 +6,15 @@
 //! so the tests run the code that is shipped, not a copy or a model of it.
 #![allow(dead_code, unused_imports, reason = "dfs-storage uses the rest")]
 
+extern crate self as dfs_disk;
 extern crate self as parking_lot;
 
 mod condvar;
-#[path = "../../../dfs-storage/src/disk/mod.rs"]
+#[path = "../../../dfs-disk/src/lib.rs"]
 pub mod disk;
 #[path = "../../../dfs-storage/src/store/mod.rs"]
 pub mod store;
 
 pub use condvar::Condvar;
+pub use disk::{Disk, DiskFile, meaning};
 pub use shuttle_parking_lot::{Mutex, MutexGuard, RwLock};

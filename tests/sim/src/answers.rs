@@ -1,10 +1,10 @@
 //! What clients make of the answers to their requests: they record a success in the history, and
 //! retry after a failure as dfs-client does.
 
-use dfs_client::retry::{Step, after_replica, pause};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::StorageResponse;
 use dfs_common::{ChunkVersion, CutEpoch, Error, ErrorCode, Level};
+use dfs_file::retry::{Step, after_replica, pause};
 use dfs_storage::store::ChunkRead;
 
 use crate::chunks::{chain_of, chunk_id, values};
@@ -13,7 +13,7 @@ use crate::event::Event;
 use crate::messages::Reply;
 use crate::network::CLIENT_PLACE;
 use crate::schedule::{Kind, Op};
-use crate::watch::Told;
+use crate::watch::PutResult;
 use crate::world::World;
 
 /// Attempts before a client gives up a request; they stand in for its deadline.
@@ -117,8 +117,8 @@ impl World {
         if pending.again {
             return self.check_repeated(at, &pending, version);
         }
-        for &told in &pending.told {
-            self.watch.end(told, Told::Done(self.tick), pending.epoch);
+        for &put_result in &pending.put_result {
+            self.watch.end(put_result, PutResult::Done(self.tick), pending.epoch);
         }
         if let Some(version) = version {
             let newest = self.clients[at].newest.entry(pending.chunk).or_default();
@@ -162,11 +162,11 @@ impl World {
             0
         };
         let Some(wait_ms) = retry_after_ms(error.code, pending.tries, untried) else {
-            let told = self.effect_of_refused(&pending, error.code);
-            return self.give_up(at, &pending, told);
+            let put_result = self.effect_of_refused(&pending, error.code);
+            return self.give_up(at, &pending, put_result);
         };
         if pending.tries >= TRIES && !self.calm {
-            return self.give_up(at, &pending, Told::Unknown);
+            return self.give_up(at, &pending, PutResult::Unknown);
         }
         if pending.asked.len() >= serving {
             pending.asked.clear();
@@ -224,7 +224,7 @@ impl World {
     }
 
     /// What a client knows about the effect of a request that was refused for good.
-    fn effect_of_refused(&self, pending: &Pending, code: ErrorCode) -> Told {
+    fn effect_of_refused(&self, pending: &Pending, code: ErrorCode) -> PutResult {
         // Chunks do not remember refusals. A duplicate that arrives later may find a hole where the
         // first copy found data, and then take effect.
         let character = self.schedule.character;
@@ -233,7 +233,11 @@ impl World {
             code,
             ErrorCode::ConditionFailed | ErrorCode::StaleCut | ErrorCode::StaleInode
         );
-        if refused && sole { Told::Refused } else { Told::Unknown }
+        if refused && sole {
+            PutResult::Refused
+        } else {
+            PutResult::Unknown
+        }
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Pending {
     /// The truncation epoch that the request carries.
     pub(crate) cut: CutEpoch,
     /// The puts that are recorded for it (`Watch::begin`).
-    pub(crate) told: Vec<usize>,
+    pub(crate) put_result: Vec<usize>,
     pub(crate) called: u64,
     pub(crate) asked: Vec<StorageId>,
     pub(crate) tries: u64,

@@ -10,7 +10,7 @@ use crate::event::Event;
 use crate::messages::Call;
 use crate::network::{CLIENT_PLACE, GROUP};
 use crate::schedule::{BLOCKS, CHUNKS, End, Kind, Op};
-use crate::watch::Told;
+use crate::watch::PutResult;
 use crate::world::World;
 
 /// Bound on the requests that wait at one client. Further ones are dropped.
@@ -53,7 +53,7 @@ impl World {
         };
         let change = client.change(op, who << 32 | client.sequence);
         let called = self.tick;
-        let mut told = Vec::new();
+        let mut put_result = Vec::new();
         if let Some(change) = &change {
             if change.expected.is_some() {
                 self.fired(Kind::ConcurrentConditions);
@@ -63,7 +63,7 @@ impl World {
             for &(block, value) in &change.puts {
                 let put = (chunk, block, value);
                 let promised = (op.level(), op.syncs());
-                told.push(self.watch.begin(who, put, called, promised, expected.take()));
+                put_result.push(self.watch.begin(who, put, called, promised, expected.take()));
             }
         }
         Pending {
@@ -72,7 +72,7 @@ impl World {
             id,
             mutation: change.map(|change| (change.mutation, change.payload)),
             cut,
-            told,
+            put_result,
             called,
             asked: Vec::new(),
             tries: 0,
@@ -120,7 +120,7 @@ impl World {
         }
         self.fired(Kind::OldRetry);
         Some(Pending {
-            told: Vec::new(),
+            put_result: Vec::new(),
             tries: 0,
             again: true,
             asked: Vec::new(),
@@ -230,10 +230,10 @@ impl World {
         }
     }
 
-    /// Ends a request. `told` is what its client knows about its effect.
-    pub(crate) fn give_up(&mut self, at: usize, pending: &Pending, told: Told) {
-        for &put in &pending.told {
-            self.watch.end(put, told, Epoch(0));
+    /// Ends a request. `put_result` is what its client knows about its effect.
+    pub(crate) fn give_up(&mut self, at: usize, pending: &Pending, put_result: PutResult) {
+        for &put in &pending.put_result {
+            self.watch.end(put, put_result, Epoch(0));
         }
         self.after(1, Event::Client { client: at });
     }
@@ -261,7 +261,7 @@ impl World {
         self.clients[at].seen.clear();
         self.clients[at].newest.clear();
         self.clients[at].cuts.clear();
-        self.give_up(at, &pending, Told::Unknown);
+        self.give_up(at, &pending, PutResult::Unknown);
     }
 
     /// Reads every chunk once more at the end, at every level.

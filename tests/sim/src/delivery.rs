@@ -5,17 +5,14 @@ use std::rc::Rc;
 use bytes::Bytes;
 use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{ChainId, Error, ErrorCode, StorageId};
-use dfs_replica::{Input, WaiterId, target};
+use dfs_replica::{EPOCH_WAIT_MS, Input, WaiterId, has_reached, target};
 
 use crate::client::REMEMBERED;
 use crate::event::Event;
 use crate::messages::{Call, For, Reply, Sent, Waiting, at_of, chunk_of_client};
-use crate::network::Network;
+use crate::network::SimNetwork;
 use crate::schedule::Kind;
 use crate::world::World;
-
-/// How long a request waits for its epoch, as in the service.
-const EPOCH_WAIT_MS: u64 = 500;
 
 /// Chunks in one inventory message. Few, so that a listing takes several messages.
 const INVENTORY_CHUNKS: u32 = 2;
@@ -92,7 +89,7 @@ impl World {
     pub(crate) fn delay_ms(&mut self) -> u64 {
         let character = self.schedule.character;
         let reorder = if self.calm { 0 } else { character.reorder_ms };
-        let delay = Network::delay_ms(&mut self.random, reorder);
+        let delay = SimNetwork::delay_ms(&mut self.random, reorder);
         if delay > 4 {
             self.fired(Kind::Reordering);
         }
@@ -160,7 +157,7 @@ impl World {
         let ready = self.nodes[to]
             .chains
             .get(&chain)
-            .is_some_and(|part| part.member.epoch() >= epoch);
+            .is_some_and(|part| has_reached(part.member.epoch(), epoch));
         if !ready && u64::from(tries) * 25 < EPOCH_WAIT_MS {
             self.fetch_table(to);
             self.after(

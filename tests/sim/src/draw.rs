@@ -1,7 +1,7 @@
 //! Draws the schedule of a seed.
 
 use dfs_common::Level;
-use dfs_storage::disk::sim::Operation;
+use dfs_disk::sim::Operation;
 
 use crate::network::{GROUP, OTHERS};
 use crate::random::Random;

@@ -97,7 +97,7 @@ pub(crate) enum Event {
 #[derive(Debug)]
 pub(crate) enum ProcessEvent {
     /// The store carries out one piece of work.
-    Carry {
+    Execute {
         chain: ChainId,
         work: Box<StoreWork>,
     },

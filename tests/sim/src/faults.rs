@@ -1,8 +1,8 @@
 //! The effect of each fault on the simulated world.
 
 use dfs_common::MemberState;
-use dfs_storage::disk::SimDisk;
-use dfs_storage::disk::sim::{Image, Mishap, Operation};
+use dfs_disk::SimDisk;
+use dfs_disk::sim::{Image, Mishap, Operation};
 
 use crate::event::{Event, Undo};
 use crate::network::{GROUP, OTHERS};

@@ -184,7 +184,7 @@ impl Group {
 
     /// Brings every server up to date, the last one by a restart from its snapshot, and returns the
     /// rows of each.
-    pub(crate) fn settle(&mut self) -> Vec<Rows> {
+    pub(crate) fn catch_up_all(&mut self) -> Vec<Rows> {
         let log = &self.log;
         if let Some(last) = self.servers.last_mut() {
             last.restart(log);

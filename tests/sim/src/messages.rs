@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{ChainId, ChunkId, SessionId, StorageId};
 use dfs_replica::Then;
-use dfs_storage::store::ChunkRead;
+use dfs_storage::reading::Fetched;
 
 /// A request in flight.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ pub(crate) enum Waiting {
         call: u64,
         from: usize,
         request: Rc<Sent>,
-        data: ChunkRead,
+        data: Fetched,
     },
 }
 

@@ -9,12 +9,12 @@ pub(crate) const GROUP: usize = 9;
 pub(crate) const CLIENT_PLACE: usize = OTHERS;
 
 #[derive(Debug, Default)]
-pub(crate) struct Network {
+pub(crate) struct SimNetwork {
     /// Broken links: from, to, and until when.
     cuts: Vec<(usize, usize, u64)>,
 }
 
-impl Network {
+impl SimNetwork {
     pub(crate) fn cut(&mut self, from: usize, to: usize, until_ms: u64) {
         self.cuts.push((from, to, until_ms));
     }

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dfs_common::{ChainId, ChunkId, Epoch, Incarnation, RoutingTable, SessionId, StorageId};
+use dfs_disk::SimDisk;
 use dfs_replica::{Member, Ticket, WaiterId};
 use dfs_storage::Lease;
 use dfs_storage::copying::Copying;
-use dfs_storage::disk::SimDisk;
 use dfs_storage::member_store::Surroundings;
 use dfs_storage::store::ChunkStore;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dfs_common::{ChunkId, StorageId, StoreId};
+use dfs_disk::sim::Image;
+use dfs_disk::{Disk as _, SimDisk};
 use dfs_storage::Lease;
 use dfs_storage::condemned::chains_that_need;
-use dfs_storage::disk::sim::Image;
-use dfs_storage::disk::{Disk as _, SimDisk};
 use dfs_storage::store::{ChunkStore, StoreError, StoreOptions};
 
 use crate::event::{Event, ProcessEvent};

@@ -142,7 +142,7 @@ impl World {
 
     fn handle_in_process(&mut self, node: usize, event: ProcessEvent) {
         match event {
-            ProcessEvent::Carry { chain, work } => self.carry_out(node, chain, *work),
+            ProcessEvent::Execute { chain, work } => self.execute(node, chain, *work),
             ProcessEvent::CopyOn { copy } => self.copy_on(copy),
             ProcessEvent::ReadNow { chain, waiter, request } => self.read_now(node, chain, waiter, request),
             ProcessEvent::Beat => self.beat(node),

@@ -2,7 +2,7 @@
 //! the run starts, so that a failing schedule can be reduced step by step.
 
 use dfs_common::Level;
-use dfs_storage::disk::sim::Operation;
+use dfs_disk::sim::Operation;
 
 /// How long faults keep occurring.
 pub const STORM_MS: u64 = 9_000;

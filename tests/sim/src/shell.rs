@@ -6,9 +6,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 use dfs_common::wire::storage::StorageResponse;
 use dfs_common::{ChainId, ChunkId, Error, ErrorCode, Timestamp};
-use dfs_replica::{Answer, Effect, Input, Now, ReadAsk, Report, StoreWork, WaiterId, target};
+use dfs_replica::{Answer, Effect, Input, Now, Report, StoreWork, WaiterId};
 use dfs_storage::member_store::{self, View};
-use dfs_storage::store::ChunkRead;
+use dfs_storage::reading::Read;
 
 use crate::event::{Event, ProcessEvent, Undo};
 use crate::messages::{Call, For, Sent, Waiting};
@@ -53,7 +53,7 @@ impl World {
             } + slow
                 + self.random.below(2);
             let work = Box::new(work);
-            self.after_in_process(at, after, ProcessEvent::Carry { chain, work });
+            self.after_in_process(at, after, ProcessEvent::Execute { chain, work });
         }
     }
 
@@ -120,7 +120,7 @@ impl World {
     }
 
     /// Carries out work of the store and checks the result.
-    pub(crate) fn carry_out(&mut self, at: usize, chain: ChainId, work: StoreWork) {
+    pub(crate) fn execute(&mut self, at: usize, chain: ChainId, work: StoreWork) {
         let Some(store) = self.nodes[at].store.clone() else {
             return;
         };
@@ -136,7 +136,7 @@ impl World {
                 self.watch_apply(at, chunk, version, origin.id, mutation, payload);
                 let before = store.version(chunk);
                 let (mutation, payload) = (mutation.clone(), payload.clone());
-                let input = member_store::carry_out(&store, chain, work);
+                let input = member_store::execute(&store, chain, work);
                 if matches!(input, Input::Applied { result: Ok(()), .. }) {
                     let value = payload.get(..8).and_then(|bytes| bytes.try_into().ok());
                     let value = value.map_or(0, u64::from_le_bytes);
@@ -150,7 +150,7 @@ impl World {
                 input
             }
             StoreWork::Sync { .. } => {
-                let input = member_store::carry_out(&store, chain, work);
+                let input = member_store::execute(&store, chain, work);
                 let synced = matches!(input, Input::Synced { result: Ok(()), .. });
                 self.note(at, "sync", u64::from(synced), 0);
                 input
@@ -162,7 +162,7 @@ impl World {
                 ..
             } => {
                 let done = part.done;
-                let input = member_store::carry_out(&store, chain, work);
+                let input = member_store::execute(&store, chain, work);
                 self.note(at, "install", chunk.data.number, version.counter);
                 if done && matches!(input, Input::InstallDone { result: Ok(()), .. }) {
                     self.nodes[at].rotten.remove(&chunk);
@@ -171,7 +171,7 @@ impl World {
             }
             StoreWork::Drop { ref chunks, .. } => {
                 self.note(at, "drop", chunks.len() as u64, 0);
-                member_store::carry_out(&store, chain, work)
+                member_store::execute(&store, chain, work)
             }
             StoreWork::Forget { ref chunks, .. } => {
                 self.note(at, "forget", chunks.len() as u64, 0);
@@ -179,7 +179,7 @@ impl World {
                     self.fired(Kind::Forgotten);
                     self.forgotten.extend(chunks.iter().map(|&(chunk, _)| chunk));
                 }
-                member_store::carry_out(&store, chain, work)
+                member_store::execute(&store, chain, work)
             }
         };
         self.feed(at, chain, input);
@@ -262,14 +262,12 @@ impl World {
                 if answer.is_ok() {
                     self.watch_answer(at, &request.request);
                 }
-                let ChunkRead { version, runs, payload } = data;
-                let response = StorageResponse::Read { version, runs };
-                self.reply(at, call, from, answer.map(|_| (response, payload)));
+                self.reply(at, call, from, answer.map(|_| data.into_reply()));
             }
         }
     }
 
-    pub(crate) fn read_now(&mut self, at: usize, chain: ChainId, waiter: WaiterId, sent: Rc<Sent>) {
+    pub(crate) fn read_now(&mut self, at: usize, chain: ChainId, waiter: WaiterId, request: Rc<Sent>) {
         let Some(store) = self.nodes[at].store.clone() else {
             return;
         };
@@ -279,40 +277,24 @@ impl World {
         let Some(Waiting::Admitted { call, from, .. }) = part.waiting.remove(&waiter) else {
             return;
         };
-        let (Some(read), Some((_, epoch))) = (ReadAsk::of(&sent.request), target(&sent.request)) else {
-            return;
-        };
-        let chunk = read.chunk;
-        match store.read(chunk, read.first, read.blocks) {
+        let Some(read) = Read::of(&request.request) else { return };
+        match read.fetch(&store) {
             Ok(data) => {
-                let version = data.version;
-                let Some(waiter) = self.waiter(
-                    at,
-                    chain,
-                    Waiting::Read {
-                        call,
-                        from,
-                        request: sent,
-                        data,
-                    },
-                ) else {
-                    return;
+                let confirmation = data.confirmation();
+                let waiting = Waiting::Read {
+                    call,
+                    from,
+                    request,
+                    data,
                 };
-                self.feed(
-                    at,
-                    chain,
-                    Input::ReadDone {
-                        epoch,
-                        waiter,
-                        read,
-                        version,
-                    },
-                );
+                if let Some(waiter) = self.waiter(at, chain, waiting) {
+                    self.feed(at, chain, confirmation(waiter));
+                }
             }
             Err(error) => {
                 let error = Error::from(error);
                 if error.code == ErrorCode::Corrupt {
-                    self.nodes[at].rotten.insert(chunk);
+                    self.nodes[at].rotten.insert(read.ask.chunk);
                 }
                 self.reply(at, call, from, Err(error));
             }

@@ -10,7 +10,7 @@ use crate::schedule::BLOCKS;
 
 /// The result of a put, as far as its client knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum PutResult {
     /// There was no answer: it may take effect at any time, or never.
     Unknown,
     /// It certainly had no effect.
@@ -31,7 +31,7 @@ pub(crate) struct Put {
     pub(crate) sync: bool,
     /// The value that its condition requires, if it has one.
     pub(crate) expected: Option<u64>,
-    pub(crate) told: Told,
+    pub(crate) put_result: PutResult,
     /// The highest level of the acknowledged syncs that cover it.
     pub(crate) durable: Option<Level>,
     /// The epoch in which it was acknowledged, or an earlier one.
@@ -68,7 +68,7 @@ pub(crate) struct Watch {
     /// Chains whose head has left, so that writes at ONE may be lost.
     pub(crate) head_left: BTreeSet<ChainId>,
     /// The last epoch in which each chain was revived after no member had served it.
-    pub(crate) brought_back: BTreeMap<ChainId, Epoch>,
+    pub(crate) restored: BTreeMap<ChainId, Epoch>,
     /// Chains with a member that restarted, and so lost what it had in memory.
     pub(crate) forgetful: BTreeSet<ChainId>,
     /// The values of the blocks in each version of each chunk.
@@ -99,7 +99,7 @@ impl Watch {
             level,
             sync,
             expected,
-            told: Told::Unknown,
+            put_result: PutResult::Unknown,
             durable: None,
             epoch: Epoch(0),
             given_up: false,
@@ -107,30 +107,30 @@ impl Watch {
         self.puts.len() - 1
     }
 
-    pub(crate) fn end(&mut self, at: usize, told: Told, epoch: Epoch) {
+    pub(crate) fn end(&mut self, at: usize, put_result: PutResult, epoch: Epoch) {
         if let Some(put) = self.puts.get_mut(at) {
-            put.told = told;
+            put.put_result = put_result;
             put.epoch = epoch;
-            if put.sync && matches!(told, Told::Done(_)) {
+            if put.sync && matches!(put_result, PutResult::Done(_)) {
                 put.durable = Some(put.level);
             }
         }
     }
 
     /// The client's own puts that were acknowledged before `called` and still have to be synced.
-    fn owed(&mut self, who: u64, chain: ChainId, called: u64) -> impl Iterator<Item = &mut Put> {
+    fn unsynced_puts(&mut self, who: u64, chain: ChainId, called: u64) -> impl Iterator<Item = &mut Put> {
         self.puts.iter_mut().filter(move |put| {
             put.who == who
                 && chain_of(put.chunk) == chain
                 && put.durable.is_none_or(|durable| durable < put.level)
                 && !put.given_up
-                && matches!(put.told, Told::Done(returned) if returned < called)
+                && matches!(put.put_result, PutResult::Done(returned) if returned < called)
         })
     }
 
     /// The earliest epoch and the lowest level of the puts that a sync must cover if it begins now.
     pub(crate) fn vouches(&mut self, who: u64, chain: ChainId, called: u64) -> (Epoch, Level) {
-        self.owed(who, chain, called)
+        self.unsynced_puts(who, chain, called)
             .fold((Epoch(u64::MAX), Level::All), |(since, lowest), put| {
                 (since.min(put.epoch), lowest.min(put.level))
             })
@@ -138,13 +138,14 @@ impl Watch {
 
     /// Called when the sync that began at `called` was refused: what it had to cover may be lost.
     pub(crate) fn sync_refused(&mut self, who: u64, chain: ChainId, called: u64) {
-        self.owed(who, chain, called).for_each(|put| put.given_up = true);
+        self.unsynced_puts(who, chain, called)
+            .for_each(|put| put.given_up = true);
     }
 
     /// Called when the sync that began at `called` was acknowledged. It covers the client's puts
     /// that were acknowledged before it began.
     pub(crate) fn synced(&mut self, who: u64, chain: ChainId, called: u64, level: Level) {
-        self.owed(who, chain, called)
+        self.unsynced_puts(who, chain, called)
             .for_each(|put| put.durable = put.durable.max(Some(level)));
     }
 

@@ -14,7 +14,7 @@ use crate::event::{Event, ProcessEvent};
 use crate::group::Group;
 use crate::messages::Call;
 use crate::namer::Namer;
-use crate::network::Network;
+use crate::network::SimNetwork;
 use crate::node::{Copy, Node};
 use crate::outcome::Violation;
 use crate::random::Random;
@@ -37,7 +37,7 @@ pub(crate) struct World {
     pub(crate) group: Group,
     pub(crate) clients: Vec<Client>,
     pub(crate) namers: Vec<Namer>,
-    pub(crate) network: Network,
+    pub(crate) network: SimNetwork,
     pub(crate) calls: BTreeMap<u64, Call>,
     pub(crate) copies: BTreeMap<u64, Copy>,
     next_id: u64,
@@ -72,7 +72,7 @@ impl World {
             group: Group::new(START_MS),
             clients: (0..CLIENTS).map(|at| Client::new(at as u64 + 1)).collect(),
             namers: (0..NAMERS).map(Namer::new).collect(),
-            network: Network::default(),
+            network: SimNetwork::default(),
             calls: BTreeMap::new(),
             copies: BTreeMap::new(),
             next_id: 1,

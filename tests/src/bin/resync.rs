@@ -25,7 +25,7 @@ const BLOCKS: u64 = 4096;
 const PACE: Duration = Duration::from_millis(2);
 
 /// By then the kernel and the stores have finished the work that the load left behind.
-const SETTLE: Duration = Duration::from_secs(15);
+const COOL_DOWN: Duration = Duration::from_secs(15);
 
 const IDLE: Duration = Duration::from_secs(20);
 const HEALTHY: Duration = Duration::from_mins(5);
@@ -132,7 +132,7 @@ fn main() {
     fs::write(at.join("blocks"), vec![1; BLOCK * BLOCKS as usize]).expect("a file");
     cluster.wait_at_rest(HEALTHY);
 
-    thread::sleep(SETTLE);
+    thread::sleep(COOL_DOWN);
 
     let stop = AtomicBool::new(false);
     let mut idle = load(at, &stop, || thread::sleep(IDLE));
@@ -147,7 +147,7 @@ fn main() {
         let _ = cluster.wait_healthy(HEALTHY);
         took = start.elapsed();
     });
-    thread::sleep(SETTLE);
+    thread::sleep(COOL_DOWN);
     // Measure the idle cluster again, because a noisy machine is noisy before and afterwards.
     for ((_, before), (_, after)) in idle.iter_mut().zip(load(at, &stop, || thread::sleep(IDLE))) {
         before.extend(after);

@@ -12,7 +12,7 @@ pub const ANSWERS_WITHIN: Duration = Duration::from_mins(3);
 
 /// Where a database keeps its files.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct Location {
     /// On the mount: the data.
     pub data: PathBuf,
     /// On the local disk: logs and sockets.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::engine::{Client, Engine, Place, until_it_answers};
+use super::engine::{Client, Engine, Location, until_it_answers};
 use super::judge::{Found, text};
 use super::process::Process;
 use crate::process::run;
@@ -18,7 +18,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_mins(2);
 
 #[derive(Debug)]
 pub struct Etcd {
-    place: Place,
+    place: Location,
     client_port: u16,
     peer_port: u16,
     server: Option<Process>,
@@ -27,7 +27,7 @@ pub struct Etcd {
 impl Etcd {
     /// # Errors
     /// There is no free port.
-    pub fn new(place: Place) -> Result<Self, String> {
+    pub fn new(place: Location) -> Result<Self, String> {
         Ok(Self {
             place,
             client_port: free_port()?,

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 /// What a client has tried, and what was acknowledged to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Session {
+pub struct ClientRecord {
     /// The last transaction that was acknowledged.
     pub acknowledged: u64,
     /// The last transaction that was started.
@@ -48,7 +48,7 @@ pub fn text(session: u32, number: u64) -> String {
 }
 
 #[must_use]
-pub fn judge(number: u32, session: Session, found: &Found) -> Verdict {
+pub fn judge(number: u32, session: ClientRecord, found: &Found) -> Verdict {
     let mut rows: Vec<&(u64, String)> = found.rows.iter().collect();
     rows.sort_unstable();
     let mut verdict = Verdict::default();
@@ -103,7 +103,7 @@ mod tests {
         }
     }
 
-    const SESSION: Session = Session {
+    const SESSION: ClientRecord = ClientRecord {
         acknowledged: 4,
         tried: 5,
     };
@@ -120,7 +120,7 @@ mod tests {
                 }
             );
         }
-        let nothing = judge(3, Session::default(), &Found::default());
+        let nothing = judge(3, ClientRecord::default(), &Found::default());
         assert_eq!(nothing, Verdict::default());
     }
 

@@ -1,6 +1,6 @@
 //! The databases under test.
 
-use super::engine::{Engine, Place};
+use super::engine::{Engine, Location};
 use super::etcd::Etcd;
 use super::postgres::Postgres;
 use super::redis::Redis;
@@ -53,7 +53,7 @@ impl Kind {
 
     /// # Errors
     /// The machine lacks something that the database needs.
-    pub fn engine(self, place: Place) -> Result<Box<dyn Engine>, String> {
+    pub fn engine(self, place: Location) -> Result<Box<dyn Engine>, String> {
         Ok(match self {
             Self::Postgres => Box::new(Postgres::new(place)?),
             Self::SqliteWal => Box::new(Sqlite::new(place, Journal::Wal)),

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 
-use super::engine::{Client, Engine, Place, until_it_answers};
+use super::engine::{Client, Engine, Location, until_it_answers};
 use super::judge::Found;
 use super::pipe::{Pipe, Shared, kill_all, reap_all};
 use super::process::Process;
@@ -33,7 +33,7 @@ autovacuum_naptime = 5s
 
 #[derive(Debug)]
 pub struct Postgres {
-    place: Place,
+    place: Location,
     user: u32,
     group: u32,
     server: Option<Process>,
@@ -43,7 +43,7 @@ pub struct Postgres {
 impl Postgres {
     /// # Errors
     /// There is no such user.
-    pub fn new(place: Place) -> Result<Self, String> {
+    pub fn new(place: Location) -> Result<Self, String> {
         let id = |flag: &str| {
             let said = run(Command::new("id").args([flag, USER]));
             let id = said.stdout.trim().parse::<u32>();

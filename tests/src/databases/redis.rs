@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::engine::{Client, Engine, Place, until_it_answers};
+use super::engine::{Client, Engine, Location, until_it_answers};
 use super::judge::{Found, text};
 use super::process::Process;
 use crate::process::run;
@@ -18,13 +18,13 @@ const ANSWERED_WITHIN: Duration = Duration::from_mins(2);
 
 #[derive(Debug)]
 pub struct Redis {
-    place: Place,
+    place: Location,
     server: Option<Process>,
 }
 
 impl Redis {
     #[must_use]
-    pub fn new(place: Place) -> Self {
+    pub fn new(place: Location) -> Self {
         Self { place, server: None }
     }
 

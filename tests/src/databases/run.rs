@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::engine::{Client, Engine, Place};
-use super::judge::{Session, judge};
+use super::engine::{Client, Engine, Location};
+use super::judge::{ClientRecord, judge};
 use super::kind::Kind;
 use super::report::{Report, Row};
 use super::round::{Event, Round};
@@ -45,7 +45,7 @@ pub struct Options {
 }
 
 /// Opens a database's log for appending.
-pub(super) fn log_file(place: &Place, name: &str) -> Result<File, String> {
+pub(super) fn log_file(place: &Location, name: &str) -> Result<File, String> {
     let path = place.local.join(format!("{name}.log"));
     let opened = File::options().create(true).append(true).open(&path);
     opened.map_err(|e| format!("{}: {e}", path.display()))
@@ -56,7 +56,7 @@ pub(super) fn log_file(place: &Place, name: &str) -> Result<File, String> {
 struct Subject {
     kind: Kind,
     engine: Box<dyn Engine>,
-    sessions: Vec<Arc<Mutex<Session>>>,
+    sessions: Vec<Arc<Mutex<ClientRecord>>>,
     threads: Vec<JoinHandle<()>>,
     row: Row,
 }
@@ -134,14 +134,15 @@ impl Subject {
     }
 
     fn acknowledged(&self) -> u64 {
-        let of = |session: &Arc<Mutex<Session>>| session.lock().unwrap_or_else(PoisonError::into_inner).acknowledged;
+        let of =
+            |session: &Arc<Mutex<ClientRecord>>| session.lock().unwrap_or_else(PoisonError::into_inner).acknowledged;
         self.sessions.iter().map(of).sum()
     }
 }
 
 /// Commits one transaction after the other. Acknowledgements are recorded here, in a process that
 /// keeps its power.
-fn commit(mut client: Box<dyn Client>, session: &Mutex<Session>, stop: &AtomicBool) {
+fn commit(mut client: Box<dyn Client>, session: &Mutex<ClientRecord>, stop: &AtomicBool) {
     while !stop.load(Ordering::SeqCst) {
         let number = {
             let mut session = session.lock().unwrap_or_else(PoisonError::into_inner);
@@ -234,7 +235,7 @@ fn prepare(cluster: &HostCluster, kinds: &[Kind]) -> Result<Vec<Subject>, String
     let mount = cluster.mount_points().remove(0);
     let mut subjects = Vec::new();
     for kind in kinds {
-        let place = Place {
+        let place = Location {
             data: mount.join(kind.name()),
             local: cluster.scratch().join(DIRECTORY).join(kind.name()),
         };

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::engine::{Client, Engine, Place};
+use super::engine::{Client, Engine, Location};
 use super::judge::Found;
 use super::pipe::{Pipe, Shared, kill_all, reap_all};
 use crate::process::run;
@@ -29,14 +29,14 @@ impl Journal {
 
 #[derive(Debug)]
 pub struct Sqlite {
-    place: Place,
+    place: Location,
     journal: Journal,
     clients: Vec<Shared>,
 }
 
 impl Sqlite {
     #[must_use]
-    pub fn new(place: Place, journal: Journal) -> Self {
+    pub fn new(place: Location, journal: Journal) -> Self {
         Self {
             place,
             journal,

@@ -10,7 +10,7 @@ use dfs_tests::{DevCluster, LoopDisk, run_in, shell};
 use rustix::fs::statvfs;
 
 /// Errors must come at once, not after some deadline.
-const TOLD_WITHIN: Duration = Duration::from_secs(25);
+const REPORTED_WITHIN: Duration = Duration::from_secs(25);
 
 /// Deleted space becomes free after two keep-alives and a purge.
 const FREED_WITHIN: Duration = Duration::from_secs(15);
@@ -31,7 +31,7 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
     );
     assert!(!filled.ok(), "more was written than there is room");
     assert!(filled.stderr.contains("No space left on device"), "{}", filled.stderr);
-    assert!(start.elapsed() < TOLD_WITHIN, "told after {:?}", start.elapsed());
+    assert!(start.elapsed() < REPORTED_WITHIN, "told after {:?}", start.elapsed());
 
     shell("echo 3 > /proc/sys/vm/drop_caches");
     assert_eq!(sum("kept"), kept);

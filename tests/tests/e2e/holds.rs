@@ -154,14 +154,14 @@ fn a_refused_creation_is_told_by_fsync_of_its_directory_to_every_handle() {
     // Each attempt has a cluster of its own: a mount that had to give up what it held does not hold
     // anything again for some time.
     assert!(
-        (0..8).any(|_| a_refusal_was_told()),
+        (0..8).any(|_| a_refusal_was_reported()),
         "nothing was refused in any attempt"
     );
 }
 
 /// Returns `false` if nothing was refused, because the mount had reported everything when it was
 /// stopped.
-fn a_refusal_was_told() -> bool {
+fn a_refusal_was_reported() -> bool {
     let mut cluster = DevCluster::up();
     let (a, b) = (cluster.mount.clone(), cluster.mount_again());
     let pid = cluster.pid("mount");

@@ -19,7 +19,7 @@ const MENDED_WITHIN: Duration = Duration::from_mins(1);
 type Harm = (&'static str, fn(&DevCluster));
 
 /// Which file of a metadata server is damaged, and at which of its bytes.
-type Place = (&'static str, &'static str, &'static str, fn(&[u8]) -> Vec<usize>);
+type DamageSite = (&'static str, &'static str, &'static str, fn(&[u8]) -> Vec<usize>);
 
 /// Files that are written before the flips and read after every step.
 struct Files {
@@ -477,7 +477,7 @@ fn structures_of_a_stopped_metadata_server() {
     let all = names();
     // Damage the middle of the written data, where an entry is, and not the end, which a crash may
     // tear.
-    let kinds: [Place; 4] = [
+    let kinds: [DamageSite; 4] = [
         ("log", "raft", ".seg", |bytes| vec![written(bytes) / 2]),
         ("vote", "raft", "vote", |_| vec![45]),
         ("snapshot", "raft/snapshots", ".snap", |bytes| vec![bytes.len() / 2]),

@@ -1,5 +1,6 @@
 //! Access control lists of inodes: set, removed, changed by chmod, and inherited.
 
+use dfs_common::inode_rules::SETGID;
 use dfs_common::units::XATTR_VALUE_MAX_BYTES;
 use dfs_common::wire::namespace::{NamespaceChange, NewMode};
 use dfs_common::{ErrorCode, InodeId};
@@ -8,7 +9,7 @@ use super::xattr;
 use crate::acl::{ACCESS, Acl, DEFAULT};
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
-use crate::rows::{Body, InodeRow, SETGID};
+use crate::rows::{Body, InodeRow};
 use crate::store::Rows;
 use crate::transaction::Transaction;
 

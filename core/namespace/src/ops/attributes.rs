@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::namespace::{NamespaceChange, SetAttributes, SetTime, WriteCommit};
+use dfs_common::inode_rules::{mode_after, time_after};
+use dfs_common::wire::namespace::{NamespaceChange, SetAttributes, WriteCommit};
 use dfs_common::{InodeId, PolicyChange};
 
 use super::acl;
-use super::length::{commit_to, drop_privileges};
+use super::length::commit_to;
 use crate::access::SET_ID;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
@@ -14,7 +15,6 @@ use crate::rows::InodeRow;
 use crate::store::Rows;
 use crate::transaction::Transaction;
 
-const MODE_BITS: u32 = 0o7777;
 const PERMISSION_BITS: u32 = 0o777;
 
 /// How far the ctime that a user's mount reports may be from the group's time.
@@ -34,23 +34,14 @@ pub(crate) fn set_attributes<S: Rows + ?Sized>(
     }
     let before = (row.mode, row.uid, row.gid);
     let now = tx.now();
-    let time = |set| match set {
-        SetTime::Now => now,
-        SetTime::To(time) => time,
-    };
-    if (set.uid.is_some() || set.gid.is_some()) && tx.caller().uid != 0 && !row.is_directory() {
-        // chown(2) of an unprivileged caller clears these bits. This comes before `mode`, which the
-        // caller sets explicitly.
-        drop_privileges(&mut row);
-    }
-    if let Some(mode) = set.mode {
-        row.mode = mode & MODE_BITS;
+    row.mode = mode_after(row.mode, row.kind(), tx.caller(), set);
+    if set.mode.is_some() {
         acl::follow_mode(tx, inode, &mut row)?;
     }
     row.uid = set.uid.unwrap_or(row.uid);
     row.gid = set.gid.unwrap_or(row.gid);
-    row.atime = set.atime.map_or(row.atime, time);
-    row.mtime = set.mtime.map_or(row.mtime, time);
+    row.atime = time_after(row.atime, set.atime, now);
+    row.mtime = time_after(row.mtime, set.mtime, now);
     let ctime = set.ctime.unwrap_or(now);
     // Backups find changed files by this time, so a user's machine must not choose it freely.
     let ctime = if tx.context.user.is_some() {

@@ -1,6 +1,7 @@
 //! Creates inodes: regular files, directories, symlinks and special files.
 
-use dfs_common::units::{LINK_MAX, SYMLINK_MAX_BYTES};
+use dfs_common::inode_rules::{MODE_BITS, SETGID, check_symlink_target, new_gid};
+use dfs_common::units::LINK_MAX;
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, NewKey, NewMode, WrappedKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, ValidName, VersionVector, VolumeId};
 
@@ -8,12 +9,10 @@ use super::acl;
 use crate::data_ids;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
-use crate::rows::{Body, InodeRow, SETGID};
+use crate::rows::{Body, InodeRow};
 use crate::store::Rows;
 use crate::store::keys::Slot;
 use crate::transaction::{Transaction, Unnamed};
-
-const MODE_BITS: u32 = 0o7777;
 
 /// Longest wrapped key that is accepted. Keys of this version have 60 bytes.
 const KEY_MAX_BYTES: usize = 256;
@@ -158,15 +157,7 @@ pub(crate) fn symlink<S: Rows + ?Sized>(
     target: &[u8],
 ) -> OpResult<NamespaceChange> {
     let directory = tx.directory(parent)?;
-    if target.is_empty() {
-        return Err(ErrorCode::NotFound.into());
-    }
-    if target.len() > SYMLINK_MAX_BYTES {
-        return Err(ErrorCode::NameTooLong.into());
-    }
-    if target.contains(&0) {
-        return Err(ErrorCode::InvalidArgument.into());
-    }
+    check_symlink_target(target)?;
     let slot = tx.vacancy(parent, name)?;
     let target = target.to_vec();
     add(
@@ -248,11 +239,7 @@ fn new_row<S: Rows + ?Sized>(
         NewBody::Regular(key) => regular(tx, inode, directory.volume, key)?,
         NewBody::Other(body) => body,
     };
-    let gid = if directory.mode & SETGID != 0 {
-        directory.gid
-    } else {
-        caller.gid
-    };
+    let gid = new_gid((directory.mode, directory.gid), caller);
     let mut row = InodeRow {
         mode: 0,
         nlink: if matches!(body, Body::Directory { .. }) { 2 } else { 1 },

@@ -5,21 +5,16 @@
 //! written in that epoch, or at the end of a cut, which has removed whatever its chunks had beyond
 //! its end.
 
+use dfs_common::inode_rules::{is_stale, length_limit_bytes, without_privileges};
 use dfs_common::wire::namespace::{NamespaceChange, WriteCommit};
 use dfs_common::{ActorId, CutEpoch, CutKind, ErrorCode, InodeId, LastCuts, Timestamp};
 
 use super::xattr::drop_capability;
 use crate::obstacle::{Growing, OpError, OpResult};
 use crate::refusal::Refusal;
-use crate::rows::{Body, InodeRow, SETGID};
+use crate::rows::{Body, InodeRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::{Transaction, is_valid};
-
-const SETUID: u32 = 0o4000;
-const GROUP_EXECUTE: u32 = 0o010;
-
-/// Longest file: the largest `off_t`.
-const MAX_OFFSET_BYTES: u64 = i64::MAX as u64;
 
 pub(crate) fn begin_cut<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
@@ -122,8 +117,7 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
 ) -> OpResult<()> {
     let grows_to = commit.extend_to_bytes.unwrap_or(0);
     if let Body::Regular { length_bytes, cut, .. } = &row.body
-        && commit.extend_to_bytes.is_some()
-        && (commit.cut != *cut || cut.is_cutting())
+        && is_stale(commit, *cut)
     {
         return Err(stale_cut(inode, *length_bytes, *cut));
     }
@@ -131,7 +125,7 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
         write_to(tx, inode, row, commit.mtime, |length| length.max(grows_to))?;
     }
     if commit.clear_suid {
-        drop_privileges(row);
+        row.mode = without_privileges(row.mode);
         drop_capability(tx, inode, row)?;
     }
     if commit.sparse && !commit.is_bare() {
@@ -171,7 +165,7 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
         ..
     } = &mut row.body
     {
-        let length = found.length_bytes.min(layout.max_length_bytes()).min(MAX_OFFSET_BYTES);
+        let length = found.length_bytes.min(length_limit_bytes(layout));
         if length > *length_bytes {
             *length_bytes = length;
             // Nobody knows any more whether the writer left holes.
@@ -216,15 +210,6 @@ fn stale_cut(inode: InodeId, length: u64, cut: CutEpoch) -> OpError {
     Refusal::StaleCut { inode, length, cut }.into()
 }
 
-/// Clears the bits that run a program as its owner or group. Setgid without group execute does not
-/// do that, and stays.
-pub(crate) fn drop_privileges(row: &mut InodeRow) {
-    row.mode &= !SETUID;
-    if row.mode & GROUP_EXECUTE != 0 {
-        row.mode &= !SETGID;
-    }
-}
-
 fn write_to<S: Rows + ?Sized>(
     tx: &Transaction<'_, '_, S>,
     inode: InodeId,
@@ -240,7 +225,7 @@ fn write_to<S: Rows + ?Sized>(
             ..
         } => {
             let length = length(*length_bytes);
-            let limit = layout.max_length_bytes().min(MAX_OFFSET_BYTES);
+            let limit = length_limit_bytes(layout);
             if length > limit {
                 return Err(Refusal::TooLong { inode, length, limit }.into());
             }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use dfs_common::inode_rules::check_replacement;
 use dfs_common::units::LINK_MAX;
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, RenameMode};
 use dfs_common::{ErrorCode, InodeId, ValidName};
@@ -67,11 +68,9 @@ pub(crate) fn rename<S: Rows + ?Sized>(
     if mode == RenameMode::Exchange {
         return exchange(tx, (from, source, moved), (to, target, replaced));
     }
-    match (moved.is_directory(), replaced.is_directory()) {
-        (true, false) => return Err(ErrorCode::NotDirectory.into()),
-        (false, true) => return Err(ErrorCode::IsDirectory.into()),
-        (true, true) => check_empty(target.entry.inode, &replaced)?,
-        (false, false) => {}
+    check_replacement(moved.kind(), replaced.kind())?;
+    if replaced.is_directory() {
+        check_empty(target.entry.inode, &replaced)?;
     }
     move_away(tx, from, (source, moved), to, Some((target, replaced)), mode)
 }
@@ -124,7 +123,7 @@ fn move_over<S: Rows + ?Sized>(
     tx.put_inode(new_parent, &new_directory)?;
     tx.put_entry(new_parent, slot, (inode, moved.kind()), new_name)?;
 
-    settle(tx, inode, &mut moved, (new_parent, slot))?;
+    record_move(tx, inode, &mut moved, (new_parent, slot))?;
     let last = LastName {
         directory: new_parent,
         name: new_name,
@@ -162,13 +161,13 @@ fn exchange<S: Rows + ?Sized>(
 
     tx.put_entry(from.0, source.slot, (target.entry.inode, other.kind()), from.1)?;
     tx.put_entry(to.0, target.slot, (source.entry.inode, one.kind()), to.1)?;
-    settle(tx, source.entry.inode, &mut one, (to.0, target.slot))?;
-    settle(tx, target.entry.inode, &mut other, (from.0, source.slot))?;
+    record_move(tx, source.entry.inode, &mut one, (to.0, target.slot))?;
+    record_move(tx, target.entry.inode, &mut other, (from.0, source.slot))?;
     Ok(NamespaceChange::Renamed { replaced: None })
 }
 
 /// Updates the ctime of a moved inode, and where it is.
-fn settle<S: Rows + ?Sized>(
+fn record_move<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     inode: InodeId,
     row: &mut InodeRow,

@@ -78,7 +78,7 @@ impl<S: Store> Applier<'_, S> {
             kind => (None, kind),
         };
         let ask = (command.time, asker);
-        let outcome = self.carry_out(kind, ask)?;
+        let outcome = self.execute(kind, ask)?;
         // Changes of sessions are accounted for where they are made.
         if !matches!(kind, CommandKind::Change(_) | CommandKind::Changes(_))
             && let Err(OpError::Store(error)) = volumes::account(&mut self.rows, &self.counters, Cause::System)
@@ -91,7 +91,7 @@ impl<S: Store> Applier<'_, S> {
     }
 
     /// Each kind of command has a function of its own.
-    fn carry_out(&mut self, kind: &CommandKind, ask: Ask) -> Result<Outcome, StoreError> {
+    fn execute(&mut self, kind: &CommandKind, ask: Ask) -> Result<Outcome, StoreError> {
         let (time, _) = ask;
         match kind {
             CommandKind::OpenSession { label } => self.open_host_session(label, ask),
@@ -135,12 +135,12 @@ impl<S: Store> Applier<'_, S> {
                 conflict,
                 end_bytes,
             } => self.reconciled((*chunk, *end_bytes), *conflict, *node, time),
-            CommandKind::SettleConflict {
+            CommandKind::ResolveConflict {
                 inode,
                 conflict,
                 how,
                 by,
-            } => self.settle_conflict((*inode, *conflict), *how, by, time),
+            } => self.resolve_conflict((*inode, *conflict), *how, by, time),
             CommandKind::Administer { node, action } => Ok(self.administer(*node, *action)),
             CommandKind::MoveMeta { server, place } => Ok(self.move_meta(*server, *place)),
             CommandKind::PauseResyncs(true) => Ok(self.pause_resyncs()),

@@ -180,10 +180,10 @@ impl<S: Store> Applier<'_, S> {
             }
         };
         // An answer that asks for a retry is not remembered.
-        let settled = answer
+        let is_final = answer
             .as_ref()
             .map_or_else(|error| error.retry_class() == RetryClass::Fatal, |_| true);
-        if settled {
+        if is_final {
             self.audit.record_change(
                 (time, &session),
                 actor.as_ref().map(|actor| &actor.asker),
@@ -191,7 +191,7 @@ impl<S: Store> Applier<'_, S> {
                 &answer,
             );
         }
-        if settled && !planted::is(Bug::NameDedupeForgets) {
+        if is_final && !planted::is(Bug::NameDedupeForgets) {
             self.rows.put(answer_key, store::encode(&answer)?);
         }
         Ok(Done::Answered(answer))

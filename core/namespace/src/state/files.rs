@@ -1,7 +1,7 @@
 //! Commands about single files that do not come from sessions: what the leader finds out about
 //! them, and what becomes of conflicts and of the trash.
 
-use dfs_common::conflict::{ConflictId, Divergence, Settlement};
+use dfs_common::conflict::{ConflictId, Divergence, Resolution};
 use dfs_common::{ChunkId, Hold, InodeId, StorageId, Timestamp, TrashId};
 
 use super::applier::Applier;
@@ -75,14 +75,14 @@ impl<S: Store> Applier<'_, S> {
         self.administered(done)
     }
 
-    pub(super) fn settle_conflict(
+    pub(super) fn resolve_conflict(
         &mut self,
         which: (InodeId, ConflictId),
-        how: Settlement,
+        how: Resolution,
         by: &str,
         now: Timestamp,
     ) -> Result<Outcome, StoreError> {
-        let done = conflicts::settle(&mut self.rows, &mut self.counters, which, how, by, now);
+        let done = conflicts::resolve(&mut self.rows, &mut self.counters, which, how, by, now);
         self.administered(done)
     }
 }

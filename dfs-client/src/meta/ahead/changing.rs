@@ -51,7 +51,7 @@ impl Ahead {
             return Attempt::Wait(resumed, true);
         }
         if inner.queue.len() >= MAX_QUEUED {
-            return Attempt::Wait(self.told.subscribe(), false);
+            return Attempt::Wait(self.reported.subscribe(), false);
         }
         let setting = Setting {
             session: session.id(),

@@ -11,10 +11,10 @@ use super::{Ahead, MAX_QUEUED};
 const TOO_MANY: u64 = REMEMBERED.get() as u64 / 5 - MAX_QUEUED as u64;
 
 /// The changes that the group may not know when it answers a question: those with a number above
-/// `told`, up to `queued`.
+/// `reported`, up to `queued`.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::meta) struct Overtaken {
-    told: u64,
+    reported: u64,
     queued: u64,
 }
 
@@ -23,7 +23,7 @@ impl Ahead {
     pub(in crate::meta) fn overtaken(&self) -> Overtaken {
         let queued = self.inner.lock().queued;
         Overtaken {
-            told: *self.told.borrow(),
+            reported: *self.reported.borrow(),
             queued,
         }
     }
@@ -71,14 +71,14 @@ impl Ahead {
         overtaken: Overtaken,
         inodes: impl IntoIterator<Item = InodeId>,
     ) -> bool {
-        let Overtaken { told, queued } = overtaken;
-        if told >= queued {
+        let Overtaken { reported, queued } = overtaken;
+        if reported >= queued {
             return false;
         }
         let inner = self.inner.lock();
         let is_among = |inode| {
             let last = inner.last_changes.0.peek(&inode);
-            last.is_some_and(|&number| number > told)
+            last.is_some_and(|&number| number > reported)
         };
         inner.queued - queued > TOO_MANY || inodes.into_iter().any(is_among)
     }

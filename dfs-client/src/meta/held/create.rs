@@ -1,12 +1,13 @@
 //! Creates files, directories and symlinks in held directories.
 
-use dfs_common::units::{LINK_MAX, SYMLINK_MAX_BYTES};
+use dfs_common::inode_rules::{MODE_BITS, SETGID, check_symlink_target, new_gid};
+use dfs_common::units::LINK_MAX;
 use dfs_common::wire::meta::Shown;
 use dfs_common::wire::namespace::{Attributes, Caller, FileAttributes, FileKind, NamespaceChange, NewKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, VersionVector};
 
 use super::names::count_entries;
-use super::{Foreseen, Held, MODE_BITS, Made, Outcome, Place, SETGID, Setting};
+use super::{Foreseen, Held, Made, Outcome, Place, Setting};
 use crate::options::IfExists;
 
 /// What differs between kinds of new inodes.
@@ -73,9 +74,7 @@ impl Held {
     }
 
     pub(super) fn symlink(&mut self, setting: Setting<'_>, caller: Caller, place: Place<'_>, target: &[u8]) -> Made {
-        if target.is_empty() || target.len() > SYMLINK_MAX_BYTES || target.contains(&0) {
-            return Err(Outcome::NotHere);
-        }
+        check_symlink_target(target).map_err(|_| Outcome::NotHere)?;
         let new = New {
             mode: 0o777,
             kind: FileKind::Symlink,
@@ -116,7 +115,7 @@ impl Held {
             mode: (new.mode & MODE_BITS) | if is_directory { setgid } else { 0 },
             nlink: if is_directory { 2 } else { 1 },
             uid: caller.uid,
-            gid: if setgid == 0 { caller.gid } else { directory.gid },
+            gid: new_gid((directory.mode, directory.gid), caller),
             rdev: 0,
             length_bytes: new.length_bytes,
             atime: now,

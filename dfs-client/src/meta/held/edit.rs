@@ -1,14 +1,10 @@
 //! Changes attributes and lengths of held inodes.
 
-use dfs_common::wire::namespace::{
-    Attributes, Caller, FileAttributes, FileKind, NamespaceChange, SetAttributes, SetTime, WriteCommit,
-};
+use dfs_common::inode_rules::{is_stale, length_limit_bytes, mode_after, time_after, without_privileges};
+use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, SetAttributes, WriteCommit};
 use dfs_common::{ActorId, InodeId, Timestamp};
 
-use super::{Foreseen, Held, MODE_BITS, Made, Outcome, SETGID, Setting, touch};
-
-const SETUID: u32 = 0o4000;
-const GROUP_EXECUTE: u32 = 0o010;
+use super::{Foreseen, Held, Made, Outcome, Setting, touch};
 
 impl Held {
     pub(super) fn set_attributes(
@@ -65,29 +61,12 @@ impl Held {
     }
 }
 
-fn drop_privileges(attributes: &mut Attributes) {
-    attributes.mode &= !SETUID;
-    if attributes.mode & GROUP_EXECUTE != 0 {
-        attributes.mode &= !SETGID;
-    }
-}
-
 fn set_attributes(attributes: &mut Attributes, now: Timestamp, caller: Caller, set: &SetAttributes) -> bool {
-    let time = |set| match set {
-        SetTime::Now => now,
-        SetTime::To(time) => time,
-    };
-    let owner = set.uid.is_some() || set.gid.is_some();
-    if owner && caller.uid != 0 && attributes.kind != FileKind::Directory {
-        drop_privileges(attributes);
-    }
-    if let Some(mode) = set.mode {
-        attributes.mode = mode & MODE_BITS;
-    }
+    attributes.mode = mode_after(attributes.mode, attributes.kind, caller, set);
     attributes.uid = set.uid.unwrap_or(attributes.uid);
     attributes.gid = set.gid.unwrap_or(attributes.gid);
-    attributes.atime = set.atime.map_or(attributes.atime, time);
-    attributes.mtime = set.mtime.map_or(attributes.mtime, time);
+    attributes.atime = time_after(attributes.atime, set.atime, now);
+    attributes.mtime = time_after(attributes.mtime, set.mtime, now);
     touch(attributes, set.ctime.unwrap_or(now));
     true
 }
@@ -97,13 +76,12 @@ fn commit_to(attributes: &mut Attributes, setting: Setting<'_>, commit: &WriteCo
         return attributes.file.is_some();
     }
     let grows_to = commit.extend_to_bytes.unwrap_or(0);
-    let in_epoch = |file: &FileAttributes| commit.cut == file.cut && !file.cut.is_cutting();
-    if commit.extend_to_bytes.is_some() && !attributes.file.as_ref().is_some_and(in_epoch) {
+    if attributes.file.as_ref().is_some_and(|file| is_stale(commit, file.cut)) {
         return false;
     }
     let done = write_to(attributes, setting, commit.mtime, |length| length.max(grows_to));
     if done && commit.clear_suid {
-        drop_privileges(attributes);
+        attributes.mode = without_privileges(attributes.mode);
     }
     if done && commit.sparse {
         set_sparse(attributes);
@@ -131,7 +109,7 @@ fn write_to(
     let Some(file) = &mut attributes.file else {
         return false;
     };
-    if length > file.layout.max_length_bytes().min(i64::MAX as u64) {
+    if length > length_limit_bytes(&file.layout) {
         return false;
     }
     file.versions.bump(ActorId(setting.session.0));

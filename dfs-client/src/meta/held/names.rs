@@ -6,6 +6,7 @@
 //! last close the group keeps such a file, because every report of this mount lists it. Afterwards
 //! the group purges it, and the table must not answer for it any more.
 
+use dfs_common::inode_rules::check_replacement;
 use dfs_common::units::{DIRECTORY_ENTRY_BYTES, LINK_MAX};
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceChange, RenameMode};
 use dfs_common::{ErrorCode, InodeId, Timestamp};
@@ -99,11 +100,9 @@ impl Held {
             return Ok(Foreseen::new(setting, change, None));
         }
         if let Some(target) = target {
-            match (moves_directory, replaces_directory) {
-                (true, false) => return Err(ErrorCode::NotDirectory.into()),
-                (false, true) => return Err(ErrorCode::IsDirectory.into()),
-                (true, true) => check_empty(self.held(target)?)?,
-                (false, false) => {}
+            check_replacement(self.held(inode)?.kind, self.held(target)?.kind)?;
+            if moves_directory {
+                check_empty(self.held(target)?)?;
             }
         }
 

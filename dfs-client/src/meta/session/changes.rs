@@ -30,7 +30,7 @@ const KEY_RETRIES: u32 = 4;
 
 impl Session {
     /// Makes one change, exactly once. If it is about a held inode, it is answered before the group
-    /// is told; see [`Session::settled`].
+    /// is told; see [`Session::wait_reported`].
     ///
     /// Callers leave the key of a new file empty. It is made when the file's data id is known.
     pub(crate) async fn change(
@@ -77,7 +77,7 @@ impl Session {
                 }
             }
             let leaving = self.leave(&op);
-            self.ahead.settled(deadline).await?;
+            self.ahead.wait_reported(deadline).await?;
             self.ahead.stopped(&op)?;
             self.send(hold, caller, op, leaving, deadline).await
         })
@@ -101,7 +101,7 @@ impl Session {
         deadline: Instant,
     ) -> Result<NamespaceChange> {
         // The group may not know the inode yet.
-        self.ahead.settled(deadline).await?;
+        self.ahead.wait_reported(deadline).await?;
         let turn = self.turn(deadline).await?;
         if turn.life.id != session {
             return Err(Reason::Expired {

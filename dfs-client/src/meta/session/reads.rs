@@ -39,7 +39,7 @@ impl Session {
                 let session = self.id();
                 match self.ask_for_reads(session, (&reads, asked), order, deadline).await {
                     Ok(None) => {
-                        self.ahead.settled(deadline).await?;
+                        self.ahead.wait_reported(deadline).await?;
                         order = Order::AfterChanges;
                     }
                     Ok(Some(answers)) if answers.len() == asked => {

@@ -365,15 +365,15 @@ impl World {
             .insert(ChunkId::new(conflict.id.keeper(), chunk.index), kept);
     }
 
-    fn settle(&mut self, inode: InodeId, id: ConflictId, how: Settlement, by: String) -> MetaResponse {
+    fn record_resolution(&mut self, inode: InodeId, id: ConflictId, how: Resolution, by: String) -> MetaResponse {
         let Some(entry) = self.conflicts.get_mut(&(inode, id)) else {
             return MetaResponse::Failed(ErrorCode::NotFound.into());
         };
-        if entry.conflict.state.is_settled() {
+        if entry.conflict.state.is_resolved() {
             return MetaResponse::Failed(Error::new(ErrorCode::InvalidArgument, "it is settled already"));
         }
         let at = Timestamp::default();
-        entry.conflict.state = ConflictState::Settled { at, how, by };
+        entry.conflict.state = ConflictState::Resolved { at, how, by };
         self.chunks.retain(|chunk, _| chunk.data != id.keeper());
         MetaResponse::Administered
     }
@@ -587,12 +587,12 @@ impl World {
                 let end = conflicts.len() == found.len();
                 MetaResponse::Conflicts { conflicts, end }
             }
-            MetaRequest::SettleConflict {
+            MetaRequest::ResolveConflict {
                 inode,
                 conflict,
                 how,
                 by,
-            } => self.settle(inode, conflict, how, by),
+            } => self.record_resolution(inode, conflict, how, by),
             // As a server answers that is older than these requests.
             MetaRequest::Recalls(_) | MetaRequest::Leased(_) | MetaRequest::WriteLease(_) => {
                 MetaResponse::Failed(ErrorCode::BadMessage.into())

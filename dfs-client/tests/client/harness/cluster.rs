@@ -542,7 +542,7 @@ impl Cluster {
 
     /// The length that the group has for an inode. `None` if the inode is not a regular file, or if
     /// the group must first find its length in the chunks.
-    pub fn told_length(&self, inode: InodeId) -> Option<u64> {
+    pub fn reported_length(&self, inode: InodeId) -> Option<u64> {
         use dfs_namespace::{Body, InodeRow};
         let row: InodeRow =
             dfs_namespace::store::get(self.state.store(), &dfs_namespace::store::keys::inode(inode)).unwrap()?;

@@ -21,7 +21,7 @@ use super::cluster::Cluster;
 pub const OBSTACLE_TIME: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
-struct Session {
+struct SessionRecord {
     until: Instant,
     report: Option<u64>,
     /// Turn of the last report that was accepted, and of the one before it.
@@ -35,14 +35,14 @@ struct Session {
 #[derive(Debug, Default)]
 pub struct Sessions {
     turn: u64,
-    live: BTreeMap<SessionId, Session>,
+    live: BTreeMap<SessionId, SessionRecord>,
     orphans: BTreeMap<InodeId, u64>,
 }
 
 impl Sessions {
     fn opened(&mut self, session: SessionId) {
         self.turn += 1;
-        let new = Session {
+        let new = SessionRecord {
             until: Instant::now() + Duration::from_millis(SESSION_LEASE_MS),
             report: None,
             last: None,
@@ -341,7 +341,7 @@ pub fn asked(op: &NamespaceOp) -> String {
 }
 
 /// Describes the parts of an outcome that help to explain a failure.
-pub fn told(outcome: &Result<NamespaceChange>) -> String {
+pub fn reported(outcome: &Result<NamespaceChange>) -> String {
     let of = |attributes: &Attributes| {
         let cut = attributes.file.as_ref().map(|file| file.cut.0);
         format!(

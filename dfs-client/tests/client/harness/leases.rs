@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::cluster::Cluster;
-use super::group::{OBSTACLE_TIME, asked, told};
+use super::group::{OBSTACLE_TIME, asked, reported};
 
 pub struct Caching {
     table: Mutex<LeaseTable>,
@@ -186,7 +186,7 @@ impl Cluster {
         let Outcome::Change(outcome) = self.propose_claimed(kind, session, affected.iter().copied()).await? else {
             panic!("the outcome of another command");
         };
-        self.log(|| format!("   {session} {}: {}", asked(&op), told(&outcome)));
+        self.log(|| format!("   {session} {}: {}", asked(&op), reported(&outcome)));
         if self.state.counts().orphans > 0 {
             self.poke();
         }

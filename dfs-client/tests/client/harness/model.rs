@@ -32,7 +32,7 @@ const BLOCK: u64 = 4096;
 /// Most unsynced bytes of a file that a mount keeps to write them again.
 const KEPT_BYTES: u64 = 16 << 20;
 
-const UNTOLD: &str = "it may have lost its hold before it told what it had done";
+const UNREPORTED: &str = "it may have lost its hold before it told what it had done";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
@@ -68,7 +68,7 @@ pub struct Event {
     pub published: Option<Moment>,
     /// Mounts that had read the file before notice the change after this. An fdatasync that does
     /// not extend the file does not make them notice it.
-    pub told: Option<Moment>,
+    pub reported: Option<Moment>,
     /// An fsync covered it.
     pub durable: bool,
     /// An fsync of its own mount covered it. A mount does not learn of the fsyncs of others.
@@ -173,7 +173,7 @@ impl File {
 
     fn must_see(event: &Event, reader: Reader) -> bool {
         let own = event.mount == reader.mount;
-        let since = if reader.cached { event.told } else { event.published };
+        let since = if reader.cached { event.reported } else { event.published };
         !event.shaky && (own || since.is_some_and(|at| at <= reader.fresh_at))
     }
 
@@ -188,7 +188,7 @@ impl File {
             returned: None,
             landed: None,
             published: None,
-            told: None,
+            reported: None,
             durable: false,
             own_synced: false,
             unvouched: false,
@@ -229,7 +229,7 @@ impl File {
             returned: None,
             landed: None,
             published: None,
-            told: None,
+            reported: None,
             durable: false,
             own_synced: false,
             unvouched: false,
@@ -257,12 +257,12 @@ impl File {
         event.returned = Some(now);
         event.landed = Some(now);
         event.published = Some(now);
-        event.told = Some(now);
+        event.reported = Some(now);
         event.durable = matches!(event.what, What::Hole { .. });
         // The mount reports changes of a held file later, if it can.
         if self.stalled.contains(&mount) {
             event.shaky = true;
-            self.excuses.insert(mount, UNTOLD);
+            self.excuses.insert(mount, UNREPORTED);
         }
     }
 
@@ -308,7 +308,7 @@ impl File {
             } else if well {
                 event.landed = event.landed.or(Some(to));
                 event.published = event.published.or(Some(to));
-                event.told = event.told.or(Some(to));
+                event.reported = event.reported.or(Some(to));
             } else if !event.durable {
                 // This event may be the one that was lost, and an error is reported only once.
                 event.shaky = true;
@@ -335,7 +335,7 @@ impl File {
     }
 
     pub fn fsynced(&mut self, mount: MountId, (from, to): (Moment, Moment), data_only: bool, well: bool) {
-        let told: Vec<_> = self.events.iter().map(|event| event.told).collect();
+        let reported: Vec<_> = self.events.iter().map(|event| event.reported).collect();
         self.flushed(mount, (from, to), well);
         if !well {
             // A failed fsync reports every loss. A failed close reports only what was found before
@@ -344,8 +344,8 @@ impl File {
             return;
         }
         if data_only {
-            for (event, told) in self.events.iter_mut().zip(told) {
-                event.told = told;
+            for (event, reported) in self.events.iter_mut().zip(reported) {
+                event.reported = reported;
             }
         }
         for event in self
@@ -363,7 +363,7 @@ impl File {
                 if std::mem::take(&mut event.shaky) {
                     // What others read in the meantime may have lacked it.
                     event.published = Some(to);
-                    event.told = Some(to).filter(|_| !data_only);
+                    event.reported = Some(to).filter(|_| !data_only);
                 }
                 event.doubtful = false;
                 event.landed = event.landed.or(Some(to));
@@ -393,7 +393,7 @@ impl File {
             event.doubtful = false;
             if std::mem::take(&mut event.shaky) {
                 event.published = Some(to);
-                event.told = Some(to);
+                event.reported = Some(to);
             }
         }
         self.excuses.remove(&mount);
@@ -475,9 +475,9 @@ impl File {
         }
     }
 
-    /// The mount died at `now`. `told` is the length that the group knew, if the group is sure of
-    /// it. The mount may not have reported to the group what it published after `told_to`.
-    pub fn mount_died(&mut self, mount: MountId, now: Moment, told_to: Moment, told: Option<u64>) {
+    /// The mount died at `now`. `reported` is the length that the group knew, if the group is sure
+    /// of it. The mount may not have reported to the group what it published after `reported_to`.
+    pub fn mount_died(&mut self, mount: MountId, now: Moment, reported_to: Moment, reported: Option<u64>) {
         // If another mount had already made the file longer, the bytes were within the file.
         let others = self.events.iter().filter(|event| event.mount != mount);
         let reached = others.map(Event::end).max().unwrap_or(0);
@@ -488,11 +488,13 @@ impl File {
         let cuts: Vec<Moment> = cuts.map(|event| event.issued).collect();
         for event in self.events.iter_mut().filter(|event| event.mount == mount) {
             event.landed = event.landed.or(Some(now));
-            if !event.durable && event.published.is_none_or(|published| published > told_to) {
+            if !event.durable && event.published.is_none_or(|published| published > reported_to) {
                 event.shaky = true;
                 // A later cut may be why the group knows no greater length.
                 let was_cut = cuts.iter().any(|&cut| cut > event.issued);
-                event.void_from = told.filter(|_| !was_cut).map_or(u64::MAX, |told| told.max(reached));
+                event.void_from = reported
+                    .filter(|_| !was_cut)
+                    .map_or(u64::MAX, |reported| reported.max(reached));
             }
         }
         self.opened.remove(&mount);
@@ -512,11 +514,12 @@ impl File {
 
     /// The mount was cut off for longer than others wait for a writer. They may have taken what it
     /// had not reported to the group for garbage of a dead mount, and overwritten it. It may also
-    /// not have reported changes of held files since `told_to`, and the group then refuses them.
-    pub fn mount_stalled(&mut self, mount: MountId, told_to: Moment) {
+    /// not have reported changes of held files since `reported_to`, and the group then refuses
+    /// them.
+    pub fn mount_stalled(&mut self, mount: MountId, reported_to: Moment) {
         self.stalled.insert(mount);
-        let untold = |at: Option<Moment>| at.is_none_or(|at| at > told_to);
-        let mine = |event: &&mut Event| event.mount == mount && !event.durable && untold(event.published);
+        let unreported = |at: Option<Moment>| at.is_none_or(|at| at > reported_to);
+        let mine = |event: &&mut Event| event.mount == mount && !event.durable && unreported(event.published);
         for event in self.events.iter_mut().filter(mine) {
             event.shaky = true;
             self.excuses
@@ -529,8 +532,8 @@ impl File {
         if !self.stalled.contains(&mount) || self.events.iter().all(|event| event.mount == mount) {
             return;
         }
-        let untold = |event: &&mut Event| event.mount == mount && event.published.is_none() && !event.durable;
-        for event in self.events.iter_mut().filter(untold) {
+        let unreported = |event: &&mut Event| event.mount == mount && event.published.is_none() && !event.durable;
+        for event in self.events.iter_mut().filter(unreported) {
             event.shaky = true;
             self.excuses.insert(mount, "others could not wait for it any longer");
         }

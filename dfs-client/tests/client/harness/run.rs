@@ -39,7 +39,7 @@ const DEADLINE_MS: u32 = 20_000;
 
 /// After this time a mount has reported its changes of held files to the group: it takes about 5
 /// ms, and longer if an answer or two are lost.
-const UNTOLD_MS: u64 = 1_000;
+const UNREPORTED_MS: u64 = 1_000;
 
 /// The mount that keeps no acknowledged bytes to send them again. Random programs do not write on
 /// it.
@@ -397,12 +397,12 @@ impl Run {
         let Some(mounted) = world.mounts.get_mut(&grip.m) else {
             return Ok(());
         };
-        let mut told_before = false;
+        let mut reported_before = false;
         for open in mounted.handles.iter_mut().filter(|open| open.file == grip.file) {
             if open.handle == grip.handle {
                 // An fsync reports an error even if a close of the same handle has reported it.
-                let was_told = std::mem::replace(&mut open.may_fail, fsync.is_none());
-                told_before = was_told || fsync.is_some_and(|began| began < open.failed_at);
+                let was_reported = std::mem::replace(&mut open.may_fail, fsync.is_none());
+                reported_before = was_reported || fsync.is_some_and(|began| began < open.failed_at);
                 open.failed_at = now;
             } else {
                 open.may_fail = true;
@@ -415,21 +415,21 @@ impl Run {
                 .log(|| format!("   {what} of mount {} fails: {error} ({why})", grip.m));
             return Ok(());
         }
-        if told_before {
+        if reported_before {
             return Ok(());
         }
         self.judge(grip.m, what, error)
     }
 
     /// Since when a mount may not have reported what it did.
-    fn untold_since_ms(&self) -> u64 {
-        self.cluster.now_ms().saturating_sub(UNTOLD_MS)
+    fn unreported_since_ms(&self) -> u64 {
+        self.cluster.now_ms().saturating_sub(UNREPORTED_MS)
     }
 
     /// A loss that is still to come may hit a later call, and delay it for seconds.
     fn note_losses(&self) {
-        let told_to = self.moment_before(UNTOLD_MS);
-        let since_ms = self.untold_since_ms();
+        let reported_to = self.moment_before(UNREPORTED_MS);
+        let since_ms = self.unreported_since_ms();
         let mut world = self.world.borrow_mut();
         let losing = world.mounts.values().filter(|mounted| mounted.wire.is_losing());
         for mount in losing.map(|mounted| mounted.id).collect::<Vec<_>>() {
@@ -438,7 +438,7 @@ impl Run {
         let world = &mut *world;
         for mounted in world.mounts.values().filter(|mounted| mounted.wire.is_losing()) {
             for known in &mut world.files {
-                known.model.mount_stalled(mounted.id, told_to);
+                known.model.mount_stalled(mounted.id, reported_to);
             }
         }
     }
@@ -507,14 +507,14 @@ impl Run {
             Step::Power { nodes, back_ms } => self.nodes_die(nodes, Death::Power, back_ms).await,
             Step::Crash { nodes, back_ms } => self.nodes_die(nodes, Death::Process, back_ms).await,
             Step::Lose { m, cable, loss, count } => {
-                let told_to = self.moment_before(UNTOLD_MS);
+                let reported_to = self.moment_before(UNREPORTED_MS);
                 let mut world = self.world.borrow_mut();
                 let world = &mut *world;
                 if let Some(mounted) = world.mounts.get(&m) {
                     mounted.wire.lose(cable, loss, u32::from(count));
                     // A call whose answer is lost waits for seconds.
                     for known in &mut world.files {
-                        known.model.mount_stalled(mounted.id, told_to);
+                        known.model.mount_stalled(mounted.id, reported_to);
                     }
                 }
             }
@@ -548,8 +548,8 @@ impl Run {
     }
 
     fn cut(&self, m: u8, cable: Cable, ms: u32) {
-        let told_to = self.moment_before(UNTOLD_MS);
-        let since_ms = self.untold_since_ms();
+        let reported_to = self.moment_before(UNREPORTED_MS);
+        let since_ms = self.unreported_since_ms();
         let mut world = self.world.borrow_mut();
         let world = &mut *world;
         let Some(mounted) = world.mounts.get_mut(&m) else {
@@ -564,7 +564,7 @@ impl Run {
         }
         if ms >= STALL_MS {
             for known in &mut world.files {
-                known.model.mount_stalled(mounted.id, told_to);
+                known.model.mount_stalled(mounted.id, reported_to);
             }
         }
         let mount = mounted.id;
@@ -582,15 +582,15 @@ impl Run {
         let Some(mounted) = self.world.borrow_mut().mounts.remove(&m) else {
             return;
         };
-        let told_to = self.moment_before(UNTOLD_MS);
-        let since_ms = self.untold_since_ms();
+        let reported_to = self.moment_before(UNREPORTED_MS);
+        let since_ms = self.unreported_since_ms();
         mounted.wire.kill().await;
         let now = self.tick();
         let mut world = self.world.borrow_mut();
         world.doubt(mounted.id, since_ms);
         for known in &mut world.files {
-            let told = self.cluster.told_length(known.inode);
-            known.model.mount_died(mounted.id, now, told_to, told);
+            let reported = self.cluster.reported_length(known.inode);
+            known.model.mount_died(mounted.id, now, reported_to, reported);
         }
     }
 
@@ -806,10 +806,10 @@ impl Run {
         match changed {
             Ok(attributes) => {
                 // The mount reports changes of a held file later, if it can.
-                let untold = self.is_excused(grip.m);
+                let unreported = self.is_excused(grip.m);
                 self.model(grip.file, |file| {
                     file.cut_ends(cut, now);
-                    file.events[cut].shaky |= untold;
+                    file.events[cut].shaky |= unreported;
                 });
                 self.check_length(grip.file, grip.mount, began, &attributes)
             }
@@ -830,10 +830,10 @@ impl Run {
         let now = self.tick();
         match punched {
             Ok(()) => {
-                let untold = self.is_excused(grip.m);
+                let unreported = self.is_excused(grip.m);
                 self.model(grip.file, |file| {
                     file.cut_ends(hole, now);
-                    file.events[hole].shaky |= untold;
+                    file.events[hole].shaky |= unreported;
                 });
                 Ok(())
             }

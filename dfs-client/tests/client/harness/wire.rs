@@ -193,7 +193,7 @@ impl Wire {
     }
 
     /// Delivers a request and runs `work` to its end even if the mount dies, as a server does.
-    fn carry<T: Send + 'static>(
+    fn transmit<T: Send + 'static>(
         self: &Arc<Self>,
         to: To,
         changes: bool,
@@ -255,7 +255,7 @@ impl Transport for End {
         let (cluster, request) = (Arc::clone(&self.0.cluster), request.clone());
         let answer = self
             .0
-            .carry(To::Group, changes, async move { cluster.meta(request).await });
+            .transmit(To::Group, changes, async move { cluster.meta(request).await });
         Box::pin(async move { answer.await.unwrap_or_else(|_| Err(ErrorCode::Unreachable.into())) })
     }
 
@@ -267,7 +267,7 @@ impl Transport for End {
     ) -> Reply<'a, (StorageResponse, Bytes)> {
         let changes = !matches!(request, StorageRequest::Read { .. });
         let (cluster, request, payload) = (Arc::clone(&self.0.cluster), request.clone(), payload.to_vec());
-        let answer = self.0.carry(To::Node, changes, async move {
+        let answer = self.0.transmit(To::Node, changes, async move {
             cluster.storage(node, request, payload).await
         });
         Box::pin(async move { answer.await.unwrap_or_else(|_| Err(ErrorCode::Unreachable.into())) })

@@ -35,7 +35,7 @@ const LEASES_WITHOUT_REPORT: u64 = 2;
 const KEPT_LONG_MS: u64 = 10 * 60 * 1_000;
 
 /// Removed files that are examined for this, the first by number.
-const KEPT_TOLD: usize = 16;
+const KEPT_LISTED: usize = 16;
 
 /// Metadata servers that a client's configuration may name. This is more than a group has.
 pub(in crate::service) const CONFIGURED_MAX: usize = 16;
@@ -72,7 +72,7 @@ impl Reason for Refusal {
 struct Turn(u64);
 
 #[derive(Debug)]
-struct Session {
+struct SessionRecord {
     /// The owner of its certificate; `None` until this leader gets a request from the session.
     client: Option<NodeName>,
     until: Moment,
@@ -93,7 +93,7 @@ struct Session {
     panics: Option<Panics>,
 }
 
-impl Session {
+impl SessionRecord {
     fn new(now: Moment, opened: Option<Turn>) -> Self {
         Self {
             client: None,
@@ -144,14 +144,14 @@ struct Totals {
 }
 
 impl Totals {
-    fn came(&mut self, session: &mut Session, client: NodeName) {
+    fn came(&mut self, session: &mut SessionRecord, client: NodeName) {
         if session.client.is_none() {
             session.client = Some(client);
             self.clients.entry(client).or_default().sessions += 1;
         }
     }
 
-    fn left(&mut self, mut session: Session) {
+    fn left(&mut self, mut session: SessionRecord) {
         self.close_all(&mut session);
         if let Some(client) = session.client
             && let Entry::Occupied(mut of) = self.clients.entry(client)
@@ -163,11 +163,11 @@ impl Totals {
         }
     }
 
-    fn of(&mut self, session: &Session) -> Option<&mut Client> {
+    fn of(&mut self, session: &SessionRecord) -> Option<&mut Client> {
         self.clients.get_mut(&session.client?)
     }
 
-    fn open(&mut self, session: &mut Session, inode: InodeId) {
+    fn open(&mut self, session: &mut SessionRecord, inode: InodeId) {
         if session.open.insert(inode) {
             *self.holders.entry(inode).or_default() += 1;
             if let Some(client) = self.of(session) {
@@ -176,7 +176,7 @@ impl Totals {
         }
     }
 
-    fn close(&mut self, session: &mut Session, inode: InodeId) {
+    fn close(&mut self, session: &mut SessionRecord, inode: InodeId) {
         if session.open.remove(&inode) {
             self.let_go(inode);
             if let Some(client) = self.of(session) {
@@ -185,7 +185,7 @@ impl Totals {
         }
     }
 
-    fn close_all(&mut self, session: &mut Session) {
+    fn close_all(&mut self, session: &mut SessionRecord) {
         let open = std::mem::take(&mut session.open);
         if let Some(client) = self.of(session) {
             client.open -= open.len();
@@ -224,7 +224,7 @@ pub(in crate::service) struct Heard {
 pub(in crate::service) struct Sessions {
     turn: Turn,
     ticked: Moment,
-    live: BTreeMap<SessionId, Session>,
+    live: BTreeMap<SessionId, SessionRecord>,
     totals: Totals,
     /// Unlinked inodes of the purge task's last scan, each with the time when it was first seen.
     orphans: BTreeMap<InodeId, Unlinked>,
@@ -239,7 +239,7 @@ impl Sessions {
             ticked: now,
             live: sessions
                 .into_iter()
-                .map(|session| (session, Session::new(now, None)))
+                .map(|session| (session, SessionRecord::new(now, None)))
                 .collect(),
             totals: Totals::default(),
             orphans: BTreeMap::new(),
@@ -266,7 +266,7 @@ impl Sessions {
         let session = self
             .live
             .entry(session)
-            .or_insert_with(|| Session::new(now, Some(turn)));
+            .or_insert_with(|| SessionRecord::new(now, Some(turn)));
         self.totals.came(session, client);
     }
 
@@ -306,7 +306,7 @@ impl Sessions {
 
     /// What this leader heard from each session.
     pub(in crate::service) fn heard(&self, now: Moment) -> BTreeMap<SessionId, Heard> {
-        let heard = |session: &Session| Heard {
+        let heard = |session: &SessionRecord| Heard {
             client: session.client,
             silent_ms: now.since(session.reported),
             open_files: session.open.len() as u64,
@@ -407,7 +407,7 @@ impl Sessions {
             .iter()
             .map(|inode| (*inode, self.orphans.get(inode).copied().unwrap_or(new)))
             .collect();
-        let all_speak_until = self.live.values().map(Session::speaks_until).min();
+        let all_speak_until = self.live.values().map(SessionRecord::speaks_until).min();
         let may_go = |inode: &InodeId, unlinked: &Unlinked| {
             all_speak_until.is_none_or(|until| until > Some(unlinked.seen)) && !self.totals.holders.contains_key(inode)
         };
@@ -419,7 +419,7 @@ impl Sessions {
     pub(in crate::service) fn keepers(&self, now: Moment) -> BTreeMap<SessionId, InodeId> {
         let old = self.orphans.iter();
         let old = old.filter(|(_, unlinked)| now.since(unlinked.at) > KEPT_LONG_MS);
-        let keepers = old.take(KEPT_TOLD).flat_map(|(&inode, unlinked)| {
+        let keepers = old.take(KEPT_LISTED).flat_map(|(&inode, unlinked)| {
             let live = self.live.iter();
             let keep = live.filter(move |(_, session)| {
                 session.speaks_until() <= Some(unlinked.seen) || session.open.contains(&inode)

@@ -14,7 +14,7 @@ use super::super::request_error::RequestError;
 
 /// How long the leader repeats its answer. A node gets it within two heartbeats, and restarts
 /// within seconds.
-const TOLD_FOR_MS: u64 = 60_000;
+const TRUST_MS: u64 = 60_000;
 
 /// At most one entry for each node that reported a fault.
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ impl Trusted {
         let Some(store) = faulty else {
             return Err(RequestError::NoFault(name).into());
         };
-        self.until.insert(node, (store, now.after_ms(TOLD_FOR_MS)));
+        self.until.insert(node, (store, now.after_ms(TRUST_MS)));
         Ok(())
     }
 
@@ -86,7 +86,7 @@ mod tests {
         );
         assert_eq!(trusted.heard(at(0), &heartbeat(7, Some("EIO"))), None);
         trusted.note(at(0), StorageId(1), Some(store)).unwrap();
-        for ms in [1, 200, TOLD_FOR_MS - 1] {
+        for ms in [1, 200, TRUST_MS - 1] {
             assert_eq!(trusted.heard(at(ms), &heartbeat(7, Some("EIO"))), Some(store));
         }
         assert_eq!(trusted.heard(at(300), &heartbeat(7, None)), None, "it is open again");
@@ -98,6 +98,6 @@ mod tests {
         trusted.note(at(0), StorageId(1), Some(store)).unwrap();
         assert_eq!(trusted.heard(at(1), &heartbeat(8, Some("EIO"))), None);
         trusted.note(at(0), StorageId(1), Some(store)).unwrap();
-        assert_eq!(trusted.heard(at(TOLD_FOR_MS), &heartbeat(7, Some("EIO"))), None);
+        assert_eq!(trusted.heard(at(TRUST_MS), &heartbeat(7, Some("EIO"))), None);
     }
 }

@@ -28,7 +28,7 @@ pub(in crate::service) struct Access;
 
 /// What has been announced.
 #[derive(Default)]
-struct Told {
+struct Announced {
     /// `None`: another server led, or nothing has been announced yet.
     changes: Option<u64>,
     at: Option<Instant>,
@@ -41,10 +41,10 @@ impl Task for Access {
 
     async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let work = async {
-            let mut told = Told::default();
+            let mut announced = Announced::default();
             loop {
                 tokio::time::sleep(EVERY).await;
-                if let Err(e) = once(&shared, &mut told).await {
+                if let Err(e) = once(&shared, &mut announced).await {
                     warn!(error = %e, "not every storage node and mount knows yet what users may no longer do; tried again");
                 }
             }
@@ -53,9 +53,9 @@ impl Task for Access {
     }
 }
 
-async fn once(shared: &Shared, told: &mut Told) -> Result<()> {
+async fn once(shared: &Shared, announced: &mut Announced) -> Result<()> {
     if !shared.leads() {
-        *told = Told::default();
+        *announced = Announced::default();
         return Ok(());
     }
     if shared.state.has_old_capabilities(shared.clock.command_time())? {
@@ -63,17 +63,17 @@ async fn once(shared: &Shared, told: &mut Told) -> Result<()> {
     }
     let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < CACHES_EVERY);
     let changes = shared.state.access_changes();
-    let has_news = told.changes != Some(changes) && changes > 0 && !is_recent(told.at);
+    let has_news = announced.changes != Some(changes) && changes > 0 && !is_recent(announced.at);
     if has_news {
         shared.renew_caches_of_users()?;
     }
     // Tokens expire without a command.
-    if has_news || (shared.state.has_tokens() && !is_recent(told.searched)) {
-        told.searched = Some(Instant::now());
+    if has_news || (shared.state.has_tokens() && !is_recent(announced.searched)) {
+        announced.searched = Some(Instant::now());
         users::end_sessions(shared, Instant::now() + PROPOSE_DEADLINE).await?;
     }
     if has_news {
-        (told.changes, told.at) = (Some(changes), Some(Instant::now()));
+        (announced.changes, announced.at) = (Some(changes), Some(Instant::now()));
     }
     Ok(())
 }

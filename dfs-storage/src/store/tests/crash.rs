@@ -2,10 +2,10 @@
 //! has to find a state that the store went through, no older than the last sync (after a kill: than
 //! the last acknowledged operation).
 
+use dfs_disk::sim::Image;
 use proptest::prelude::*;
 
 use super::*;
-use crate::disk::sim::Image;
 
 /// The state after each operation, and the last ones that were acknowledged and synced when the
 /// machine went down.
@@ -92,7 +92,7 @@ fn check(disk: &SimDisk, image: Image, history: &History, what: &str) {
         assert_eq!(contents(&store), model, "{what}, then {second:?}");
     }
     let rebuilt = after.image(Image::Power);
-    let _ = crate::disk::Disk::remove(&rebuilt, "checkpoint");
+    let _ = dfs_disk::Disk::remove(&rebuilt, "checkpoint");
     assert_eq!(
         contents(&open(&rebuilt, 24).0),
         model,

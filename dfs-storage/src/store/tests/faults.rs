@@ -2,10 +2,10 @@
 
 use dfs_common::errno::{EIO, ENOMEM};
 use dfs_common::{DiskCall, Meaning, Scarce};
+use dfs_disk::meaning;
+use dfs_disk::sim::{Image, Mishap, Operation};
 
 use super::*;
-use crate::disk::meaning;
-use crate::disk::sim::{Image, Mishap, Operation};
 
 fn fill(store: &ChunkStore, model: &mut Model) -> u64 {
     for n in 0.. {

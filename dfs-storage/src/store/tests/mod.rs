@@ -18,9 +18,9 @@ use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch, HybridClock, Level,
     RequestId, SequenceNumber, SessionId, StorageId, StoreId, Timestamp,
 };
+use dfs_disk::SimDisk;
 
 use super::{ChunkRead, ChunkStore, DigestOf, REMEMBERED_REQUESTS, RecoveryReport, StoreError, StoreOptions};
-use crate::disk::SimDisk;
 
 const SEGMENT: u32 = 64 << 10;
 

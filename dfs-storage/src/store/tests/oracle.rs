@@ -1,10 +1,10 @@
 //! Runs random operations: store and model have to agree through restarts, compaction and lost
 //! checkpoints.
 
+use dfs_disk::Disk;
 use proptest::prelude::*;
 
 use super::*;
-use crate::disk::Disk;
 
 pub(super) fn op() -> impl Strategy<Value = Op> {
     let which = 0_u8..8;

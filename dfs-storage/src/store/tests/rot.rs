@@ -1,9 +1,10 @@
 //! Flips bits anywhere on the disk: a read may then fail or return an older state, but never wrong
 //! bytes.
 
+use dfs_disk::Disk;
+use dfs_disk::sim::{Image, Mishap};
+
 use super::*;
-use crate::disk::Disk;
-use crate::disk::sim::{Image, Mishap};
 
 fn sample(disk: &SimDisk, finish: &[Op]) -> (Vec<Model>, Model) {
     let (store, _) = open(disk, 24);

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use dfs_common::errno::{EIO, ENOSPC};
+use dfs_disk::sim::Operation;
 
 use super::*;
-use crate::disk::sim::Operation;
 
 const SEGMENT: u32 = 4 << 20;
 
@@ -130,7 +130,7 @@ fn a_step_that_ends_between_two_pieces_leaves_a_good_segment() {
     assert_eq!(made_by_writers(&disk, &store, &mut model), 0);
     store.sync().unwrap();
     drop(store);
-    let after_power_cut = disk.image(crate::disk::sim::Image::Power);
+    let after_power_cut = disk.image(dfs_disk::sim::Image::Power);
     assert_eq!(contents(&open(&after_power_cut)), model);
 }
 
@@ -167,7 +167,7 @@ fn a_store_at_rest_gives_its_room_back() {
         let more = store.maintain(&|_| Some(Duration::ZERO)).unwrap().more;
         let now = disk.files().len();
         // A crash at any moment loses nothing.
-        let cut = Arc::new(disk.image(crate::disk::sim::Image::Power));
+        let cut = Arc::new(disk.image(dfs_disk::sim::Image::Power));
         let found = contents(&ChunkStore::open(cut, resting.clone()).unwrap().0);
         assert!(found == model, "step {steps}");
         idle = if more || now != last { 0 } else { idle + 1 };

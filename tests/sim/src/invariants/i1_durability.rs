@@ -15,7 +15,7 @@ use dfs_common::Level;
 
 use crate::chunks::chain_of;
 use crate::schedule::{BLOCKS, CHUNKS};
-use crate::watch::{Put, Told};
+use crate::watch::{Put, PutResult};
 use crate::world::World;
 
 impl World {
@@ -30,7 +30,7 @@ impl World {
             let is_bound = |put: &Put| {
                 let safe = put.durable.is_some_and(|durable| durable >= Level::Quorum);
                 let alone = put.level == Level::One && !safe;
-                matches!(put.told, Told::Done(_))
+                matches!(put.put_result, PutResult::Done(_))
                     && !put.given_up
                     && if alone {
                         !head_left && (!amnesty || put.durable.is_some())
@@ -57,8 +57,8 @@ impl World {
                 // newest put began.
                 let explained = self.watch.puts.iter().filter(here).any(|put| {
                     put.value == last.value
-                        && put.told != Told::Refused
-                        && !matches!(put.told, Told::Done(returned) if returned < newest.called)
+                        && put.put_result != PutResult::Refused
+                        && !matches!(put.put_result, PutResult::Done(returned) if returned < newest.called)
                 });
                 if !explained {
                     lost.push(format!(

@@ -17,7 +17,7 @@ use dfs_history::{Action, Budget, ClientId, Key, Operation, Verdict, check};
 
 use crate::chunks::chain_of;
 use crate::schedule::{BLOCKS, CHUNKS};
-use crate::watch::{Put, Seen, Told};
+use crate::watch::{Put, PutResult, Seen};
 use crate::world::World;
 
 /// Search steps after which a register is counted as undecided.
@@ -71,10 +71,10 @@ impl World {
         let client = |who: u64| ClientId(who as u32);
         let mut history: Vec<Operation<u64>> = Vec::new();
         for put in self.watch.puts.iter().filter(|put| put.chunk == chunk) {
-            let returned = match put.told {
-                Told::Refused => continue,
-                Told::Done(at) if put.level >= promise.writes => Some(at),
-                Told::Done(_) | Told::Unknown => None,
+            let returned = match put.put_result {
+                PutResult::Refused => continue,
+                PutResult::Done(at) if put.level >= promise.writes => Some(at),
+                PutResult::Done(_) | PutResult::Unknown => None,
             };
             let action = match put.expected {
                 None => Action::Write(put.value),
@@ -125,12 +125,14 @@ impl World {
         let stale = |seen: &Seen| {
             let here = || puts.iter().filter(|put| put.block == seen.block);
             let newest = here()
-                .filter(|put| put.level == Level::All && matches!(put.told, Told::Done(at) if at < seen.called))
+                .filter(|put| {
+                    put.level == Level::All && matches!(put.put_result, PutResult::Done(at) if at < seen.called)
+                })
                 .max_by_key(|put| put.called)?;
             let explained = here().any(|put| {
                 put.value == seen.value
-                    && put.told != Told::Refused
-                    && !matches!(put.told, Told::Done(returned) if returned < newest.called)
+                    && put.put_result != PutResult::Refused
+                    && !matches!(put.put_result, PutResult::Done(returned) if returned < newest.called)
             });
             (!explained).then(|| {
                 format!(

@@ -109,7 +109,7 @@ impl World {
                     self.watch.head_left.insert(chain.id);
                 }
                 if chain.head().is_some() && (old.head().is_none() || chain.revived > old.revived) {
-                    self.watch.brought_back.insert(chain.id, chain.epoch);
+                    self.watch.restored.insert(chain.id, chain.epoch);
                 }
                 let process = |table: &RoutingTable, node| table.nodes.get(&node).map(|info| info.incarnation);
                 if old
@@ -159,7 +159,7 @@ impl World {
 
     /// Checks that every metadata server has the same rows.
     pub(crate) fn judge_group(&mut self) {
-        let all = self.group.settle();
+        let all = self.group.catch_up_all();
         if let Some(other) = all.iter().position(|rows| *rows != all[0]) {
             self.fail(
                 "I5",

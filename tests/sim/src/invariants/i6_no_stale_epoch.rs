@@ -52,10 +52,10 @@ impl World {
     /// Whether the chain has stopped since `epoch`, in which this member served, and has not been
     /// revived.
     fn has_stopped(&self, table: &RoutingTable, chain: ChainId, member: StorageId, epoch: Epoch) -> bool {
-        let brought_back = self.watch.brought_back.get(&chain);
+        let restored = self.watch.restored.get(&chain);
         table.chain(chain).is_some_and(|chain| {
             chain.head().is_none()
-                && brought_back.is_none_or(|&brought_back| brought_back <= epoch)
+                && restored.is_none_or(|&restored| restored <= epoch)
                 && chain.state_of(member) == Some(MemberState::Waiting)
         })
     }

@@ -290,7 +290,7 @@ impl Driver {
             self.tally.written_bytes += self.shape.cell_bytes as u64;
             self.judge.wrote(mount, cell, seq);
         }
-        self.settle(before);
+        self.backdate(before);
         self.outcome(hand, &result)
     }
 
@@ -306,7 +306,7 @@ impl Driver {
                 self.writing = None;
             }
         }
-        self.settle(before);
+        self.backdate(before);
         self.outcome(hand, &result)
     }
 
@@ -339,7 +339,7 @@ impl Driver {
         } else if before.is_same_mount(self.seen) || MOUNT_OF[hand] != DOOMED {
             self.tally.refused(by);
         }
-        self.settle(before);
+        self.backdate(before);
         self.outcome(hand, &result)
     }
 
@@ -373,7 +373,7 @@ impl Driver {
                 MOUNT_OF[hand]
             ));
         }
-        self.settle(before);
+        self.backdate(before);
         Ok((known, before))
     }
 
@@ -448,7 +448,7 @@ impl Driver {
     }
 
     /// If something happened while a call was in flight, its result only holds for the time before.
-    fn settle(&mut self, before: Moment) {
+    fn backdate(&mut self, before: Moment) {
         if !before.is_same_power(self.seen) {
             self.judge.power_cut();
         }

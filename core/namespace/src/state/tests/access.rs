@@ -81,13 +81,13 @@ pub(super) fn owned(mode: u32) -> SetAttributes {
 }
 
 /// A directory that everybody may use, and in it what the operations are tried on.
-struct Place {
+struct Fixture {
     bench: Bench,
     open: InodeId,
     target: InodeId,
 }
 
-impl Place {
+impl Fixture {
     fn new(on_directory: bool, (class, bits): (Class, u32), list: Option<Permissions>) -> Self {
         let mut bench = Bench::new();
         let open = bench.mkdir(InodeId::ROOT, "open").unwrap().inode;
@@ -314,7 +314,7 @@ fn the_table_in_the_documentation_holds() {
             }
             for class in [Class::Owner, Class::Group, Class::Others] {
                 for bits in 0..8 {
-                    let mut place = Place::new(*on == "directory", (class, bits), list);
+                    let mut place = Fixture::new(*on == "directory", (class, bits), list);
                     let done = place.attempt(operation);
                     let expected =
                         bits_allow(bits_needed, class, bits) && list.is_none_or(|list| list.contains(needed));

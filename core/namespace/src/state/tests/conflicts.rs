@@ -1,6 +1,6 @@
-//! Conflicts are reported, settled, listed and removed.
+//! Conflicts are reported, resolved, listed and removed.
 
-use dfs_common::conflict::{ConflictEntry, ConflictId, ConflictState, Divergence, MAX_SETTLED, Settlement, Verdict};
+use dfs_common::conflict::{ConflictEntry, ConflictId, ConflictState, Divergence, MAX_RESOLVED, Resolution, Verdict};
 use dfs_common::policy::{ConflictPolicy, PolicyChange};
 use dfs_common::wire::namespace::{NamespaceOp, NewData, NewKey};
 use dfs_common::{
@@ -54,9 +54,9 @@ impl Bench {
         assert_eq!(done, Outcome::Administered(Ok(())));
     }
 
-    fn settle(&mut self, inode: InodeId, conflict: ConflictId, how: Settlement) -> Result<(), Error> {
+    fn resolve(&mut self, inode: InodeId, conflict: ConflictId, how: Resolution) -> Result<(), Error> {
         let by = "somebody".to_owned();
-        match self.submit(CommandKind::SettleConflict {
+        match self.submit(CommandKind::ResolveConflict {
             inode,
             conflict,
             how,
@@ -103,7 +103,7 @@ fn the_policy_decides_and_the_same_question_has_the_same_answer() {
         let all = bench.conflicts();
         assert_eq!(all.len(), 1);
         assert!(matches!(&all[0].conflict.state,
-            ConflictState::Settled { how: Settlement::Current, by, .. } if by == "policy lww"));
+            ConflictState::Resolved { how: Resolution::Current, by, .. } if by == "policy lww"));
     }
 
     let both = bench.file_with(TOP, "both", ConflictPolicy::KeepBoth);
@@ -123,13 +123,13 @@ fn the_policy_decides_and_the_same_question_has_the_same_answer() {
         "as it was last"
     );
     assert_eq!(listed.conflict.state, ConflictState::Found);
-    let early = bench.settle(both, id, Settlement::Both).unwrap_err();
+    let early = bench.resolve(both, id, Resolution::Both).unwrap_err();
     assert_eq!(early.code, ErrorCode::Overloaded, "not safe yet");
     bench.reconciled(both, Some(id));
-    bench.settle(both, id, Settlement::Both).unwrap();
+    bench.resolve(both, id, Resolution::Both).unwrap();
     assert!(
         bench
-            .settle(both, id, Settlement::Other)
+            .resolve(both, id, Resolution::Other)
             .unwrap_err()
             .detail
             .contains("both kept, by somebody")
@@ -146,7 +146,7 @@ fn the_policy_decides_and_the_same_question_has_the_same_answer() {
     );
     assert!(
         bench
-            .settle(both, ConflictId(999_999), Settlement::Other)
+            .resolve(both, ConflictId(999_999), Resolution::Other)
             .unwrap_err()
             .code
             == ErrorCode::NotFound
@@ -173,7 +173,7 @@ fn the_other_versions_blocks_go_when_it_is_settled_and_when_the_file_goes() {
     };
     let first = keep(&mut bench, 5);
     bench.reconciled(file, Some(first));
-    bench.settle(file, first, Settlement::Current).unwrap();
+    bench.resolve(file, first, Resolution::Current).unwrap();
     let orphans = |bench: &Bench| -> Vec<InodeId> {
         let orphans = bench.state.orphans(None, 100).unwrap();
         orphans.into_iter().map(|orphan| orphan.inode).collect()
@@ -186,7 +186,7 @@ fn the_other_versions_blocks_go_when_it_is_settled_and_when_the_file_goes() {
     assert_eq!(bench.conflicts().len(), 1, "what became of it is known still");
 
     let dropped = keep(&mut bench, 8);
-    bench.settle(file, dropped, Settlement::Current).unwrap();
+    bench.resolve(file, dropped, Resolution::Current).unwrap();
     bench.submit(CommandKind::Purged {
         inodes: vec![InodeId(dropped.0)],
     });
@@ -222,13 +222,13 @@ fn settled_ones_are_bounded_and_paths_are_found() {
     bench.clock += 2 * 3_600_000_000_000;
     bench.diverged(divergence(file, 39, &[(0, 1)]));
     let all = bench.conflicts();
-    assert_eq!(all.len(), MAX_SETTLED);
+    assert_eq!(all.len(), MAX_RESOLVED);
     assert!(
         all.iter()
             .all(|entry| entry.path.as_deref() == Some(b"/outer/inner/file"))
     );
     assert_eq!(
-        all[MAX_SETTLED - 1].conflict.divergence.theirs.last().counter,
+        all[MAX_RESOLVED - 1].conflict.divergence.theirs.last().counter,
         39,
         "the newest stay"
     );
@@ -237,7 +237,7 @@ fn settled_ones_are_bounded_and_paths_are_found() {
     let last = &page[9].conflict;
     let after = Some((last.inode, last.id));
     let (rest, end) = bench.state.conflicts(after, 10, Paths::Omitted).unwrap();
-    assert!(rest.len() == MAX_SETTLED - 10 && end && rest[0].conflict.id > last.id);
+    assert!(rest.len() == MAX_RESOLVED - 10 && end && rest[0].conflict.id > last.id);
 }
 
 #[test]

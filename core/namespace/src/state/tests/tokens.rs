@@ -8,7 +8,7 @@ use crate::command::{CommandKind, Outcome};
 use crate::testing::{Bench, name};
 
 /// Alice owns `/projects` with a file, and in it `/projects/open`. Bob owns nothing.
-struct Place {
+struct Fixture {
     bench: Bench,
     projects: InodeId,
     open: InodeId,
@@ -18,7 +18,7 @@ struct Place {
     tokens: u8,
 }
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         let mut bench = Bench::new();
         let alice = add(&mut bench, user("alice", &["engineer"]));
@@ -94,7 +94,7 @@ impl Place {
 
 #[test]
 fn a_token_opens_one_directory_in_the_name_of_who_gave_it() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let (alice, bob, open) = (place.alice, place.bob, place.open);
     let (id, token) = place.issue((Some(alice), None), (open, "read"), Some("bob")).unwrap();
     assert_eq!((token.user, token.holder), (alice, bob));
@@ -124,7 +124,7 @@ fn a_token_opens_one_directory_in_the_name_of_who_gave_it() {
 
 #[test]
 fn what_a_holder_makes_belongs_to_who_gave_the_token() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let (alice, bob, open) = (place.alice, place.bob, place.open);
     let (id, _) = place
         .issue((Some(alice), None), (open, "read,write"), Some("bob"))
@@ -147,7 +147,7 @@ fn what_a_holder_makes_belongs_to_who_gave_the_token() {
 
 #[test]
 fn nobody_gives_more_than_they_have() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let (alice, bob, open, projects) = (place.alice, place.bob, place.open, place.projects);
     assert_eq!(
         place.issue((Some(bob), None), (open, "read"), None).map(|_| ()),
@@ -198,11 +198,11 @@ fn nobody_gives_more_than_they_have() {
 
 #[test]
 fn a_token_ends_with_its_time() {
-    let mut place = Place::new();
+    let mut place = Fixture::new();
     let (alice, open) = (place.alice, place.open);
     let (id, token) = place.issue((Some(alice), None), (open, "read"), None).unwrap();
     let session = place.open_with(alice, id).unwrap();
-    let refused = |place: &Place, at| place.bench.state.refused_sessions(at).unwrap();
+    let refused = |place: &Fixture, at| place.bench.state.refused_sessions(at).unwrap();
     assert!(refused(&place, token.issued).is_empty());
     assert_eq!(refused(&place, token.until), [session]);
     let info = place.bench.state.tokens(Some(alice)).unwrap().remove(0);

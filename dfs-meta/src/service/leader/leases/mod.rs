@@ -363,11 +363,11 @@ impl Leases {
             }
             MemberState::Syncing | MemberState::LastServer | MemberState::Offline => false,
         };
-        let brings_back = |chain: &ChainInfo, next: &ChainInfo| {
+        let restores = |chain: &ChainInfo, next: &ChainInfo| {
             next.head().is_some() && (chain.head().is_none() || next.revived > chain.revived)
         };
         routing.chains.values().any(|chain| {
-            after.chain(chain.id).is_some_and(|next| brings_back(chain, next))
+            after.chain(chain.id).is_some_and(|next| restores(chain, next))
                 && chain
                     .members
                     .iter()

@@ -1,0 +1,29 @@
+//! What the writes to one file have drawn from the allowance of its volume.
+
+/// Writes that have drawn room and are not in the file's buffer yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Draws {
+    count: u32,
+    /// The greatest offset that they reach.
+    end: u64,
+}
+
+impl Draws {
+    /// A write up to `end` has drawn room.
+    pub fn begin(&mut self, end: u64) {
+        self.count += 1;
+        self.end = self.end.max(end);
+    }
+
+    /// One of these writes is in the buffer, or was given up.
+    pub const fn finish(&mut self) {
+        self.count -= 1;
+        if self.count == 0 {
+            self.end = 0;
+        }
+    }
+
+    pub const fn end(&self) -> u64 {
+        self.end
+    }
+}

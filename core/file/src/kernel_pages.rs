@@ -1,0 +1,352 @@
+//! The pages of files that the kernel has read from this mount.
+//!
+//! The kernel does not report when a program changes a file that it has mapped into memory. Later
+//! it writes back whole pages, of which the program may have changed a single byte, while another
+//! mount has changed other bytes. So this mount remembers the pages, and after a change by another
+//! mount it writes only the bytes that differ from them.
+//!
+//! Invariant: if a page is known here, the kernel's copy has this content, apart from what programs
+//! have changed through mappings and the kernel has not written back.
+
+use std::num::NonZeroUsize;
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use dfs_common::InodeId;
+use lru::LruCache;
+use parking_lot::Mutex;
+
+const PAGE_SIZE_BYTES: usize = 4096;
+
+/// Pages remembered, 32 MiB.
+const PAGES: NonZeroUsize = NonZeroUsize::new(8_192).unwrap();
+
+/// What has happened to a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct History {
+    /// Writes and truncations by other mounts.
+    pub others: u64,
+    /// Writes of this mount that were lost after they had been acknowledged.
+    pub lost: u64,
+}
+
+/// Stands for a number of changes that no file reaches.
+const ALWAYS_COMPARED: u64 = u64::MAX;
+
+struct Page {
+    /// Shorter than a page at the end of the file.
+    content: Box<[u8]>,
+    /// Nothing later is part of the content.
+    as_of: History,
+    since: Ticket,
+}
+
+/// See the module.
+#[expect(missing_debug_implementations, reason = "plaintext of files must not reach a log")]
+pub struct KernelPages {
+    pages: Mutex<LruCache<(InodeId, u64), Page>>,
+    /// Counts reads and writes.
+    tickets: AtomicU64,
+}
+
+/// Orders reads and writes by when they began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ticket(u64);
+
+/// What is done to keep the kernel's pages of a file up to date.
+#[derive(Debug, Default)]
+pub struct Watch {
+    /// When the group last sent the file's attributes, on the mount's clock.
+    pub looked_ms: u64,
+    /// Whether the kernel may have cached pages of the file.
+    pub has_pages: bool,
+    /// A task checks the file from time to time.
+    pub is_running: bool,
+    pub drops: Drops,
+}
+
+/// The calls that have the kernel drop the pages of a file, one at a time.
+#[derive(Debug, Default)]
+pub struct Drops {
+    is_wanted: bool,
+    is_running: bool,
+    count: u64,
+}
+
+impl Drops {
+    /// Changes whenever the kernel drops pages. `None`: it is dropping them.
+    pub fn last(&self) -> Option<u64> {
+        (!self.is_running).then_some(self.count)
+    }
+
+    /// The pages are outdated. Returns whether the caller has to start dropping them.
+    pub const fn want(&mut self) -> bool {
+        let is_under_way = self.is_wanted || self.is_running;
+        self.is_wanted = true;
+        !is_under_way
+    }
+
+    /// Whether the kernel has to drop the pages now. Must be called again until it returns `false`.
+    pub fn start(&mut self) -> bool {
+        self.is_running = std::mem::take(&mut self.is_wanted);
+        self.count += u64::from(self.is_running);
+        self.is_running
+    }
+}
+
+impl Default for KernelPages {
+    fn default() -> Self {
+        Self {
+            pages: Mutex::new(LruCache::new(PAGES)),
+            tickets: AtomicU64::new(0),
+        }
+    }
+}
+
+/// The numbers of the pages that these bytes touch, each with its part of the bytes.
+fn pages_of(offset: u64, length: usize) -> impl Iterator<Item = (u64, Range<usize>)> {
+    let mut at = 0;
+    std::iter::from_fn(move || {
+        if at >= length {
+            return None;
+        }
+        let place = offset + at as u64;
+        let within = (place % PAGE_SIZE_BYTES as u64) as usize;
+        let part = at..length.min(at + PAGE_SIZE_BYTES - within);
+        at = part.end;
+        Some((place / PAGE_SIZE_BYTES as u64, part))
+    })
+}
+
+/// A slice of the bytes would keep all of them in memory.
+fn copy(page: &[u8]) -> Box<[u8]> {
+    page.into()
+}
+
+/// Adds a range, which begins where the last one ends or later.
+fn add(ranges: &mut Vec<Range<usize>>, range: Range<usize>) {
+    match ranges.last_mut() {
+        Some(last) if last.end == range.start => last.end = range.end,
+        _ => ranges.push(range),
+    }
+}
+
+/// What reads of a file have returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contents {
+    /// Everything up to the last change that is known.
+    Current,
+    PerhapsOlder,
+}
+
+impl KernelPages {
+    pub fn ticket(&self) -> Ticket {
+        Ticket(self.tickets.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// The kernel has read these bytes into its cache. If the reader was killed, the kernel did not
+    /// wait for them, and may have got later ones since the read began.
+    pub fn read(&self, inode: InodeId, offset: u64, bytes: &Bytes, (as_of, began): (History, Ticket)) {
+        if !offset.is_multiple_of(PAGE_SIZE_BYTES as u64) {
+            return;
+        }
+        let mut pages = self.pages.lock();
+        for (number, part) in pages_of(offset, bytes.len()) {
+            if pages.peek(&(inode, number)).is_some_and(|known| known.since > began) {
+                continue;
+            }
+            let content = copy(&bytes[part]);
+            let since = began;
+            pages.put((inode, number), Page { content, as_of, since });
+        }
+    }
+
+    /// A program has written these bytes, and the kernel has them in its cache as well.
+    pub fn written(&self, inode: InodeId, offset: u64, bytes: &Bytes, as_of: History) {
+        let since = self.ticket();
+        let mut pages = self.pages.lock();
+        for (number, part) in pages_of(offset, bytes.len()) {
+            let content = copy(&bytes[part]);
+            if content.len() == PAGE_SIZE_BYTES {
+                pages.put((inode, number), Page { content, as_of, since });
+            } else if let Some(known) = pages.get_mut(&(inode, number)) {
+                let start = (offset.max(number * PAGE_SIZE_BYTES as u64) % PAGE_SIZE_BYTES as u64) as usize;
+                known.patch(start, &content);
+                known.since = since;
+            }
+        }
+    }
+
+    /// The kernel writes back these bytes because a program has changed some of them through a
+    /// mapping. Returns those that have to be written to the file. `contents` is what a read since
+    /// `now` has returned.
+    pub fn written_back(
+        &self,
+        inode: InodeId,
+        offset: u64,
+        bytes: &Bytes,
+        (now, contents): (History, Contents),
+    ) -> Vec<Range<usize>> {
+        let since = self.ticket();
+        let mut changed = Vec::new();
+        let mut pages = self.pages.lock();
+        for (number, part) in pages_of(offset, bytes.len()) {
+            let content = copy(&bytes[part.clone()]);
+            let known = pages.get_mut(&(inode, number));
+            let Some(known) = known.filter(|known| known.as_of.lost == now.lost) else {
+                add(&mut changed, part);
+                let as_of = now;
+                pages.put((inode, number), Page { content, as_of, since });
+                continue;
+            };
+            if contents == Contents::Current && known.as_of == now {
+                add(&mut changed, part);
+            } else {
+                // The kernel fills up the last page with zeros.
+                let differs = |at: &usize| known.content.get(*at).copied().unwrap_or(0) != content[*at];
+                let differing = (0..content.len()).filter(differs);
+                differing.for_each(|at| add(&mut changed, part.start + at..part.start + at + 1));
+            }
+            known.content = content;
+            known.since = since;
+        }
+        changed
+    }
+
+    /// A program has written these bytes, while the kernel dropped pages. Its copy may lack the
+    /// write.
+    pub fn written_while_dropped(&self, inode: InodeId, offset: u64, length: usize) {
+        let mut pages = self.pages.lock();
+        for (number, _) in pages_of(offset, length) {
+            if let Some(known) = pages.get_mut(&(inode, number)) {
+                known.as_of.others = ALWAYS_COMPARED;
+            }
+        }
+    }
+
+    /// Forgets the pages of this file, because the kernel changes them in a way that is not tracked
+    /// here. `length_bytes` is the greatest length that the file had.
+    pub fn forget(&self, inode: InodeId, length_bytes: u64) {
+        let count = length_bytes.div_ceil(PAGE_SIZE_BYTES as u64);
+        let mut pages = self.pages.lock();
+        if count <= pages.len() as u64 {
+            for number in 0..count {
+                pages.pop(&(inode, number));
+            }
+            return;
+        }
+        let of_file: Vec<_> = pages.iter().map(|(key, _)| *key).filter(|key| key.0 == inode).collect();
+        for key in of_file {
+            pages.pop(&key);
+        }
+    }
+}
+
+impl Page {
+    fn patch(&mut self, start: usize, bytes: &[u8]) {
+        let mut content = self.content.to_vec();
+        content.resize(content.len().max(start + bytes.len()), 0);
+        content[start..start + bytes.len()].copy_from_slice(bytes);
+        self.content = content.into();
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::single_range_in_vec_init, reason = "these are lists of ranges")]
+mod tests {
+    use super::Contents::{Current, PerhapsOlder};
+    use super::*;
+
+    const FILE: InodeId = InodeId(7);
+    const START: History = History { others: 0, lost: 0 };
+    const LATER: History = History { others: 1, lost: 0 };
+
+    fn page(changes: &[(usize, u8)]) -> Bytes {
+        let mut page = vec![0; PAGE_SIZE_BYTES];
+        for &(at, byte) in changes {
+            page[at] = byte;
+        }
+        page.into()
+    }
+
+    #[test]
+    fn only_what_a_program_changed_is_written_over_a_change_by_others() {
+        let pages = KernelPages::default();
+        pages.read(FILE, 4096, &page(&[(9, 9)]), (START, pages.ticket()));
+        let stored = page(&[(0, 1), (1, 2), (9, 9), (100, 3)]);
+        assert_eq!(
+            pages.written_back(FILE, 4096, &stored, (LATER, Current)),
+            [0..2, 100..101]
+        );
+        let stored = page(&[(0, 1), (1, 2), (9, 9), (100, 4)]);
+        assert_eq!(
+            pages.written_back(FILE, 4096, &stored, (LATER, Current)),
+            [100..101],
+            "the kernel's copy still lacks the change by others"
+        );
+    }
+
+    #[test]
+    fn nobody_else_changed_the_file_so_whole_pages_are_written() {
+        let pages = KernelPages::default();
+        pages.read(FILE, 0, &page(&[]), (START, pages.ticket()));
+        let stored: Bytes = [page(&[(5, 1)]), page(&[])].concat().into();
+        assert_eq!(pages.written_back(FILE, 0, &stored, (START, Current)), [0..8192]);
+        assert_eq!(pages.written_back(FILE, 0, &stored, (START, PerhapsOlder)), []);
+    }
+
+    #[test]
+    fn what_programs_write_is_known() {
+        let pages = KernelPages::default();
+        pages.written(FILE, 10, &Bytes::from_static(b"abc"), START);
+        assert_eq!(
+            pages.written_back(FILE, 0, &page(&[]), (LATER, Current)),
+            [0..4096],
+            "unknown"
+        );
+        pages.written(FILE, 4090, &vec![7; 4102].into(), START);
+        let mut stored = page(&[]).to_vec();
+        stored[4090..].fill(7);
+        assert_eq!(pages.written_back(FILE, 0, &stored.into(), (LATER, PerhapsOlder)), []);
+        assert_eq!(
+            pages.written_back(FILE, 4096, &vec![7; 4096].into(), (LATER, PerhapsOlder)),
+            []
+        );
+    }
+
+    #[test]
+    fn a_page_that_may_lack_a_write_does_not_undo_it() {
+        let pages = KernelPages::default();
+        pages.read(FILE, 0, &page(&[]), (START, pages.ticket()));
+        pages.written_while_dropped(FILE, 5, 1);
+        assert_eq!(pages.written_back(FILE, 0, &page(&[(9, 1)]), (START, Current)), [9..10]);
+    }
+
+    #[test]
+    fn a_late_read_replaces_nothing_newer() {
+        let pages = KernelPages::default();
+        let began = pages.ticket();
+        pages.written(FILE, 0, &page(&[(1, 1)]), START);
+        pages.read(FILE, 0, &page(&[]), (START, began));
+        assert_eq!(pages.written_back(FILE, 0, &page(&[(1, 1)]), (LATER, Current)), []);
+    }
+
+    #[test]
+    fn after_a_loss_everything_is_written_again() {
+        let pages = KernelPages::default();
+        pages.read(FILE, 0, &page(&[]), (START, pages.ticket()));
+        let now = History { others: 1, lost: 1 };
+        assert_eq!(pages.written_back(FILE, 0, &page(&[]), (now, Current)), [0..4096]);
+    }
+
+    #[test]
+    fn the_last_page_grows() {
+        let pages = KernelPages::default();
+        pages.read(FILE, 0, &Bytes::from_static(b"abc"), (START, pages.ticket()));
+        let stored = Bytes::from_static(b"abc\0d");
+        assert_eq!(pages.written_back(FILE, 0, &stored, (LATER, Current)), [4..5]);
+        pages.forget(FILE, 5);
+        assert_eq!(pages.written_back(FILE, 0, &stored, (LATER, Current)), [0..5]);
+    }
+}

@@ -1,0 +1,35 @@
+//! What a mount knows and decides about the data of one file, without I/O, clock or randomness.
+//!
+//! [`state::FileCore`] is the state of an open file. A write is first `dirty`. `blocks` plans the
+//! requests that send it, and `retry` decides what follows a failure. After its `arrival` on a
+//! chain the write is `kept` until the chain is no longer `unsynced` and the `pending` commit is
+//! done. `fate` decides whether a chain has lost it, and `errseq` who learns of a loss. Reads use
+//! `window` for read-ahead, and `seen` so that they never go back in time.
+//!
+//! `dfs-client` owns the locks, the tasks and the network. It passes the time as an argument, and
+//! it determines the order of these steps.
+
+#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+
+pub mod acknowledged;
+pub mod arrival;
+pub mod background;
+pub mod blocks;
+pub mod budget;
+mod commit;
+mod cuts;
+pub mod dirty;
+pub mod draws;
+pub mod errseq;
+pub mod fate;
+pub mod kept;
+pub mod kernel_pages;
+pub mod page_time;
+pub mod pending;
+pub mod retry;
+pub mod seen;
+pub mod spans;
+pub mod state;
+pub mod unsynced;
+pub mod window;
+pub mod write_state;

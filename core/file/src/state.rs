@@ -1,0 +1,275 @@
+//! What this mount knows of one file that it has open: its attributes, the bytes in flight, and
+//! what it must still sync or commit.
+//!
+//! There is one state per inode, shared by all handles of the mount. The length that callers see is
+//! the greatest of three: the length in metadata, the end of what is on the chains but not
+//! committed (`kept`), and the end of what is dirty.
+
+use std::time::Duration;
+
+use dfs_common::planted::{self, Bug};
+use dfs_common::wire::namespace::Attributes;
+use dfs_common::{CutEpoch, Error, Layout, SessionId, Timestamp, VolumeId};
+
+use super::acknowledged::Tail;
+use super::dirty::DirtyBuffer;
+use super::draws::Draws;
+use super::errseq::LateErrors;
+use super::kept::Kept;
+use super::kernel_pages::{History, Watch};
+use super::page_time::{PageTime, Writes};
+use super::pending::{GrowingFile, PendingCommit};
+use super::unsynced::Unsynced;
+use super::write_state::{WriteState, changes_by_others};
+
+/// See [`FileCore::note_write`]. Equals the tick of a kernel with 100 ticks a second.
+const TICK_NS: i64 = 10_000_000;
+
+/// Whether a write continues earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Streak {
+    /// Earlier writes of this mount are not reported yet, and nobody else can have written since.
+    Continues,
+    Begins,
+}
+
+#[derive(Debug)]
+pub struct FileCore {
+    pub attributes: Attributes,
+    pub dirty: DirtyBuffer,
+    /// A drain waits for everything up to this write, so it is sent at once.
+    pub drain_to: u64,
+    pub pending: Option<PendingCommit>,
+    pub pending_number: u64,
+    pub growing: Option<GrowingFile>,
+    /// An earlier fsync has committed this file, so the next one may make it a growing file.
+    pub synced_before: bool,
+    /// Sent with the next commit; see [`FileCore::defer`].
+    pub deferred_atime: Option<Timestamp>,
+    /// The mtime that the last write gave the file, unless `utimes` has set another since.
+    pub last_write: Timestamp,
+    /// When that write happened, for the ctime.
+    pub last_write_at: Timestamp,
+    pub unsynced: Unsynced,
+    /// Acknowledged writes that are not both synced and committed.
+    pub kept: Kept,
+    /// A write of this mount failed, and may have left bytes beyond the end.
+    pub unclean_end: bool,
+    pub lease: WriteState,
+    /// A length of the file, and an offset beyond it: nothing lies between, so a write there may
+    /// proceed.
+    pub cleared_gap: Option<(u64, u64)>,
+    /// A write of this mount skipped blocks beyond the end of the file. Sent with every commit, and
+    /// true until the file is empty.
+    pub made_sparse: bool,
+    /// Writes by unprivileged callers since the last commit. If there are any, the next commit
+    /// clears setuid and setgid.
+    pub unprivileged_writes: u32,
+    pub errors: LateErrors,
+    pub tail: Option<Tail>,
+    /// Newest `change` up to which all changes were made by this mount, if that is known.
+    pub own_change: Option<u64>,
+    pub opens: u32,
+    pub watch: Watch,
+    /// Raised by every local write and truncation, and by every foreign change. Older read-ahead is
+    /// then invalid.
+    pub generation: u64,
+    /// Number of lost writes that were sent again.
+    pub rewrites: u64,
+    /// How often this mount has learned of a change that may be another mount's.
+    pub foreign: u64,
+    pub page_time: PageTime,
+    /// Like `foreign`, and also counts reads that found data that no change has announced.
+    pub unvouched: u64,
+    /// The value of `unvouched` up to which everything is known to be durable.
+    pub foreign_durable: u64,
+    pub draws: Draws,
+}
+
+impl FileCore {
+    pub fn new(attributes: Attributes, layout: &Layout, own_change: Option<u64>) -> Self {
+        Self {
+            dirty: DirtyBuffer::new(layout.chunk_size_bytes),
+            drain_to: 0,
+            pending: None,
+            pending_number: 0,
+            growing: None,
+            synced_before: false,
+            deferred_atime: None,
+            last_write: attributes.mtime,
+            last_write_at: attributes.ctime,
+            unsynced: Unsynced::default(),
+            kept: Kept::default(),
+            unclean_end: false,
+            lease: WriteState::default(),
+            cleared_gap: None,
+            made_sparse: false,
+            unprivileged_writes: 0,
+            foreign_durable: 0,
+            draws: Draws::default(),
+            errors: LateErrors::default(),
+            tail: None,
+            own_change,
+            opens: 0,
+            watch: Watch::default(),
+            generation: 0,
+            rewrites: 0,
+            foreign: 0,
+            page_time: PageTime::default(),
+            unvouched: 0,
+            attributes,
+        }
+    }
+
+    pub fn length(&self) -> u64 {
+        self.stable_length().max(self.dirty.end())
+    }
+
+    /// Length without dirty bytes. As far as this mount knows, no block at or after it was ever
+    /// acknowledged.
+    pub fn stable_length(&self) -> u64 {
+        self.attributes.length_bytes.max(self.kept.uncommitted_end())
+    }
+
+    pub fn is_committed(&self) -> bool {
+        self.dirty.is_empty() && self.pending.is_none() && self.kept.uncommitted_end() == 0
+    }
+
+    /// What has happened to the file, as far as this mount knows.
+    pub fn history(&self, own: SessionId) -> History {
+        History {
+            others: changes_by_others(&self.attributes, own),
+            lost: self.errors.total(),
+        }
+    }
+
+    /// Whether nothing at all is left to report to the group.
+    pub fn is_quiet(&self) -> bool {
+        self.is_committed() && self.growing.is_none()
+    }
+
+    /// Takes in attributes from metadata, unless they are older than the known ones. A change that
+    /// is not known to be this mount's own may be another mount's.
+    pub fn learn(&mut self, attributes: &Attributes) {
+        if attributes.change > self.attributes.change {
+            self.note_foreign();
+        }
+        self.take_in(attributes);
+    }
+
+    fn take_in(&mut self, attributes: &Attributes) {
+        if attributes.change >= self.attributes.change {
+            self.attributes = attributes.clone();
+        }
+    }
+
+    /// Another mount may have written, so earlier read-ahead is invalid.
+    pub fn note_foreign(&mut self) {
+        self.generation += u64::from(!planted::is(Bug::StaleAheadKept));
+        self.foreign += 1;
+        self.unvouched += 1;
+    }
+
+    /// Like [`FileCore::learn`], after a change by this mount. If it was the only change since, the
+    /// kernel's cache is still valid.
+    pub fn learn_own(&mut self, attributes: &Attributes) {
+        self.own_change = self
+            .own_change
+            .filter(|&own| attributes.change <= own + 1)
+            .map(|own| own.max(attributes.change));
+        if attributes.change > self.attributes.change + 1 {
+            self.note_foreign();
+        }
+        if let Some(alone) = &mut self.lease.alone {
+            alone.follow(attributes);
+        }
+        self.take_in(attributes);
+    }
+
+    /// The value of `unvouched` that a sync of all the file's chains covers if it begins now.
+    /// `None` if everything by other mounts is already durable.
+    pub fn foreign_unsynced(&self) -> Option<u64> {
+        (self.foreign_durable < self.unvouched).then_some(self.unvouched)
+    }
+
+    /// Metadata's attributes, overlaid with what only this mount knows so far.
+    pub fn view(&self, attributes: &Attributes) -> Attributes {
+        // A late answer must not bring back older attributes.
+        let newest = if attributes.change < self.attributes.change {
+            &self.attributes
+        } else {
+            attributes
+        };
+        let mut view = newest.clone();
+        if let Some(file) = view.file.as_mut().filter(|_| self.made_sparse) {
+            file.sparse = true;
+        }
+        if !self.is_committed() {
+            view.length_bytes = view.length_bytes.max(self.length());
+            view.mtime = self.last_write;
+            view.ctime = view.ctime.max(self.last_write_at);
+            view.atime = self.deferred_atime.unwrap_or(view.atime);
+        }
+        view
+    }
+
+    /// Writes within a tick get one time, as on local file systems, unless a program has seen it.
+    pub fn note_write(&mut self, now: Timestamp, streak: Streak) {
+        let since_ns = now.nanos.saturating_sub(self.last_write_at.nanos);
+        let is_same_tick = self.last_write == self.last_write_at && (0..TICK_NS).contains(&since_ns);
+        if self.page_time.write() || streak == Streak::Begins || !is_same_tick {
+            self.last_write = now;
+            self.last_write_at = now;
+        }
+    }
+
+    /// Written data is lost.
+    pub fn lose(&mut self, error: Error) {
+        self.errors.record(error);
+        self.page_time.doubt();
+    }
+
+    /// See [`PageTime::answer`].
+    pub fn answer_for_pages(
+        &mut self,
+        now_ms: u64,
+        mtime: Timestamp,
+        now: Timestamp,
+        quiet: Duration,
+    ) -> Option<Timestamp> {
+        let since_ns = now.nanos.saturating_sub(self.last_write_at.nanos);
+        let writes = if self.is_committed() && u128::from(since_ns.unsigned_abs()) > quiet.as_nanos() {
+            Writes::Over
+        } else {
+            Writes::Recent
+        };
+        self.page_time.answer(now_ms, mtime, self.foreign, writes)
+    }
+
+    /// The length up to which the file has drawn room.
+    pub fn drawn_to(&self) -> u64 {
+        self.length().max(self.draws.end())
+    }
+
+    /// What the group has not counted yet.
+    pub fn unreported_bytes(&self) -> u64 {
+        self.drawn_to().saturating_sub(self.attributes.length_bytes)
+    }
+
+    /// Where a write ends. `None`: at the end of the file.
+    pub fn end_of(&self, offset: Option<u64>, bytes: u64) -> u64 {
+        offset.unwrap_or_else(|| self.drawn_to()).saturating_add(bytes)
+    }
+
+    /// Whether the file may become this long without drawing more.
+    pub fn has_room_to(&self, volume: VolumeId, end: u64) -> bool {
+        volume == VolumeId::DEFAULT || end <= self.drawn_to()
+    }
+}
+
+pub fn cut_of(attributes: &Attributes) -> CutEpoch {
+    attributes.file.as_ref().map_or(CutEpoch::NONE, |file| file.cut)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,178 @@
+//! Reports the queued changes to the metadata group, one batch at a time.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse};
+use dfs_common::wire::namespace::NamespaceChange;
+use dfs_common::{Error, ErrorCode, Result};
+use dfs_tasks::contained;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{Ahead, Entry, PAUSE, REPORT_DEADLINE};
+use crate::meta::describe::describe;
+use crate::meta::held;
+use crate::meta::reason::{Reason, unexpected};
+use crate::meta::session::Session;
+
+/// How long a change that nobody waits for stays in the queue, so that later ones can join its
+/// batch: one round of consensus costs about the same for one change as for many.
+const GATHER: Duration = Duration::from_millis(5);
+
+impl Ahead {
+    /// Waits for more changes to join the batch, unless a caller waits for the queued ones or the
+    /// batch is full.
+    async fn gather(&self) {
+        let end = Instant::now() + GATHER;
+        loop {
+            let urgent = self.urgent.notified();
+            let (first, length) = {
+                let inner = self.inner.lock();
+                (inner.queued - inner.queue.len() as u64, inner.queue.len())
+            };
+            let is_wanted = self.wanted_to.load(Ordering::Acquire) > first;
+            if length >= MAX_CHANGES_TOGETHER || is_wanted {
+                return;
+            }
+            if tokio::time::timeout_at(end, urgent).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn fail(&self, entry: &Entry, error: &Error) {
+        let error = held::lost(error, &describe(&entry.op));
+        tracing::error!("{error}");
+        let mut inner = self.inner.lock();
+        let about = entry.op.parents().chain(entry.foreseen.subject);
+        inner.refusals.record(about, &error);
+        inner.untrue += 1;
+        // Later changes were computed from an outcome that did not happen.
+        inner.held.clear();
+        drop(inner);
+        self.attention.notify_one();
+    }
+
+    fn answered(&self, entries: &[Entry], answers: Vec<Result<NamespaceChange>>) {
+        let count = entries.len() as u64;
+        for (entry, answer) in entries.iter().zip(answers) {
+            match answer {
+                Ok(change) if change == entry.foreseen.change => {}
+                Ok(change) => {
+                    tracing::warn!(
+                        shown = ?entry.foreseen.change,
+                        is = ?change,
+                        "{}: the outcome at the metadata group differs from the one that this mount had shown",
+                        describe(&entry.op)
+                    );
+                    let mut inner = self.inner.lock();
+                    inner.held.clear();
+                    inner.untrue += 1;
+                    drop(inner);
+                    self.attention.notify_one();
+                }
+                Err(error) if entry.foreseen.is_moot(&error) => {}
+                Err(error) => self.fail(entry, &error),
+            }
+        }
+        self.reported.send_modify(|reported| *reported += count);
+    }
+}
+
+impl Ahead {
+    /// Sends the queued changes until `stop`. The changes that are still queued then are dropped,
+    /// each with a line in the log. An orderly unmount has waited for them before.
+    pub(in crate::meta) async fn send_reports(session: &Session, stop: &CancellationToken) {
+        let ahead = &session.ahead;
+        loop {
+            if ahead.inner.lock().queue.is_empty() {
+                tokio::select! {
+                    biased;
+                    () = stop.cancelled() => return,
+                    () = ahead.work.notified() => {}
+                }
+                continue;
+            }
+            ahead.gather().await;
+            let entries: Vec<Entry> = {
+                let mut inner = ahead.inner.lock();
+                let count = inner.queue.len().min(MAX_CHANGES_TOGETHER);
+                inner.queue.drain(..count).collect()
+            };
+            let answers = tokio::select! {
+                biased;
+                // Callers have seen these changes, so each must get an outcome, even if sending
+                // panics.
+                answers = contained(async { Ok(send(session, &entries).await) }) => {
+                    answers.unwrap_or_else(|error| entries.iter().map(|_| Err(error.clone())).collect())
+                }
+                // The mount is closing, and nobody waits for these changes any more.
+                () = stop.cancelled() => {
+                    let over = Error::from(Reason::Closing);
+                    entries.iter().map(|_| Err(over.clone())).collect()
+                }
+            };
+            ahead.answered(&entries, answers);
+        }
+    }
+}
+
+/// Sends one batch, exactly once. Returns an answer for each change, whatever happens.
+async fn send(session: &Session, entries: &[Entry]) -> Vec<Result<NamespaceChange>> {
+    let all = |error: Error| entries.iter().map(|_| Err(error.clone())).collect();
+    let mut turns = Vec::with_capacity(entries.len());
+    for _ in entries {
+        let turn = loop {
+            match session.turn(Instant::now() + REPORT_DEADLINE).await {
+                Ok(turn) => break turn,
+                Err(error) => tracing::warn!("{error}"),
+            }
+        };
+        turns.push(turn);
+    }
+    let Some(first) = turns.first() else {
+        return Vec::new();
+    };
+    let id = first.session();
+    if turns.iter().any(|turn| turn.session() != id) || entries.iter().any(|entry| entry.session != id) {
+        return all(Reason::MadeBefore.into());
+    }
+    let changes = turns
+        .iter()
+        .zip(entries)
+        .map(|(turn, entry)| ChangeRequest {
+            session: id,
+            sequence: turn.number(),
+            answered_below: first.answered_below(),
+            caller: entry.caller,
+            op: entry.op.clone(),
+            hold: Some(entry.hold),
+            shown: Some(entry.foreseen.shown),
+        })
+        .collect();
+    let request = MetaRequest::Changes(changes);
+    let what = || format!("{} changes, the first {}", entries.len(), describe(&entries[0].op));
+    loop {
+        let deadline = Instant::now() + REPORT_DEADLINE;
+        match session.leader.ask(&request, deadline, Duration::ZERO, &what).await {
+            Ok(MetaResponse::Changes(answers)) if answers.len() == entries.len() => return answers,
+            Ok(_) => return all(unexpected("changes")),
+            Err(error) if session.id() != id || is_final(error.code) => return all(error),
+            // There is no leader, or a server has a problem. Callers have seen these changes, so
+            // they must still be made.
+            Err(error) => {
+                tracing::debug!(%error, "changes are sent again");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Whether no server would ever accept the same request.
+const fn is_final(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::SessionExpired | ErrorCode::BadMessage | ErrorCode::Unauthorized | ErrorCode::Incompatible
+    )
+}

@@ -1,0 +1,81 @@
+//! Rules for the attributes of inodes. The metadata group applies them to its rows, and a mount to
+//! the inodes that it holds; both must reach the same result.
+
+use crate::cut::CutEpoch;
+use crate::error::ErrorCode;
+use crate::layout::Layout;
+use crate::time::Timestamp;
+use crate::units::SYMLINK_MAX_BYTES;
+use crate::wire::namespace::{Caller, FileKind, SetAttributes, SetTime, WriteCommit};
+
+/// The bits of a mode that an inode stores.
+pub const MODE_BITS: u32 = 0o7777;
+pub const SETGID: u32 = 0o2000;
+const SETUID: u32 = 0o4000;
+const GROUP_EXECUTE: u32 = 0o010;
+
+/// Clears the bits that run a program as its owner or group. Setgid without group execute does not
+/// do that, and stays.
+pub const fn without_privileges(mode: u32) -> u32 {
+    if mode & GROUP_EXECUTE == 0 {
+        mode & !SETUID
+    } else {
+        mode & !(SETUID | SETGID)
+    }
+}
+
+/// The mode after a change of attributes. chown(2) by an unprivileged caller clears privileges,
+/// unless the caller sets the mode explicitly.
+pub fn mode_after(mode: u32, kind: FileKind, caller: Caller, set: &SetAttributes) -> u32 {
+    let changes_owner = set.uid.is_some() || set.gid.is_some();
+    match set.mode {
+        Some(mode) => mode & MODE_BITS,
+        None if changes_owner && caller.uid != 0 && kind != FileKind::Directory => without_privileges(mode),
+        None => mode,
+    }
+}
+
+/// The atime or mtime after a change of attributes.
+pub const fn time_after(before: Timestamp, set: Option<SetTime>, now: Timestamp) -> Timestamp {
+    match set {
+        None => before,
+        Some(SetTime::Now) => now,
+        Some(SetTime::To(time)) => time,
+    }
+}
+
+/// The group of a new inode in a directory with this mode and group.
+pub const fn new_gid((mode, gid): (u32, u32), caller: Caller) -> u32 {
+    if mode & SETGID == 0 { caller.gid } else { gid }
+}
+
+/// The greatest length of a file: what its layout can address, within the range of `off_t`.
+pub fn length_limit_bytes(layout: &Layout) -> u64 {
+    layout.max_length_bytes().min(i64::MAX as u64)
+}
+
+/// Whether a commit would extend a file in epoch `cut` by data that a cut may have removed.
+pub fn is_stale(commit: &WriteCommit, cut: CutEpoch) -> bool {
+    commit.extend_to_bytes.is_some() && (commit.cut != cut || cut.is_cutting())
+}
+
+pub fn check_symlink_target(target: &[u8]) -> Result<(), ErrorCode> {
+    if target.is_empty() {
+        Err(ErrorCode::NotFound)
+    } else if target.len() > SYMLINK_MAX_BYTES {
+        Err(ErrorCode::NameTooLong)
+    } else if target.contains(&0) {
+        Err(ErrorCode::InvalidArgument)
+    } else {
+        Ok(())
+    }
+}
+
+/// Checks that a rename replaces a directory with a directory, and with nothing else.
+pub fn check_replacement(moved: FileKind, replaced: FileKind) -> Result<(), ErrorCode> {
+    match (moved == FileKind::Directory, replaced == FileKind::Directory) {
+        (true, false) => Err(ErrorCode::NotDirectory),
+        (false, true) => Err(ErrorCode::IsDirectory),
+        _ => Ok(()),
+    }
+}

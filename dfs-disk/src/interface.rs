@@ -1,0 +1,59 @@
+//! What the block log asks of a disk; see the parent module for what it may assume.
+
+use std::io;
+use std::sync::Arc;
+
+use dfs_common::{DiskCall, Meaning, Scarce};
+
+/// A directory on a disk. Calls block and may come from any thread.
+pub trait Disk: Send + Sync + 'static {
+    /// Creates file `name` with `size_bytes` zeros and reserves all its space, or fails and leaves
+    /// nothing behind. Nothing is written yet: the first sync of each part also commits its
+    /// extents.
+    ///
+    /// # Errors
+    /// See [`meaning`]: after most of them the disk can still be trusted.
+    fn create(&self, name: &str, size_bytes: u64) -> io::Result<Arc<dyn DiskFile>>;
+    /// Opens an existing file for reading and writing.
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
+    /// Names of all files.
+    fn list(&self) -> io::Result<Vec<String>>;
+    fn remove(&self, name: &str) -> io::Result<()>;
+    /// Creates or replaces `name` with the contents `parts`, all or nothing: temporary file, sync,
+    /// rename, sync of the directory.
+    fn replace(&self, name: &str, parts: &[&[u8]]) -> io::Result<()>;
+    /// Writes `name` on a failing disk, even if it does not become durable. Until a reboot, a later
+    /// start can still read it from the page cache.
+    fn leave(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Reads a whole file.
+    fn read_file(&self, name: &str) -> io::Result<Vec<u8>>;
+    /// Makes created and removed names durable.
+    fn sync_directory(&self) -> io::Result<()>;
+}
+
+/// An open file of a [`Disk`].
+pub trait DiskFile: Send + Sync {
+    /// Writes all of `parts`, one after the other, at `offset`; never beyond the size with which
+    /// the file was created.
+    fn write_at(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()>;
+    /// Fills `into`; a file that ends before that is `UnexpectedEof`.
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
+    fn size_bytes(&self) -> io::Result<u64>;
+    fn sync_data(&self) -> io::Result<()>;
+    /// Keeps the file open until [`Self::let_close`]. Writes to a file that stays open need no
+    /// descriptor, and so cannot fail for want of one.
+    fn keep_open(&self) -> io::Result<()> {
+        Ok(())
+    }
+    fn let_close(&self) {}
+}
+
+/// What an error from this kind of call says about the disk.
+pub fn meaning(call: DiskCall, error: &io::Error) -> Meaning {
+    match error.raw_os_error() {
+        Some(errno) => dfs_common::errno::meaning(call, errno),
+        // Errors that this crate creates have no errno.
+        None if error.kind() == io::ErrorKind::StorageFull && call != DiskCall::Sync => Meaning::NotNow(Scarce::Space),
+        None => Meaning::Broken,
+    }
+}
