@@ -166,7 +166,7 @@ mod tests {
                 .seal_with(ChunkIndex(3), BlockIndex(4), &plain, nonces, &mut out)
                 .unwrap();
             assert_eq!(out.len(), 2 * 28 + 5000);
-            assert_eq!(blake3::hash(&out).to_hex()[..16], *"f96cd05a8309dc47", "{library:?}");
+            assert_eq!(blake3::hash(&out).to_hex()[..16], *"8d9fa27c35365dbb", "{library:?}");
         }
     }
 

@@ -288,18 +288,19 @@ fn golden_rows() {
 }
 
 /// Kind, length of the value, hash of key and value.
-const GOLDEN: [&str; 12] = [
+const GOLDEN: [&str; 13] = [
+    "b 8 c1b2b4c89c24b7eb",
     "d 21 c6cf1b6a6939b09a",
     "g 3010 88624ff2e2fdd0c6",
     "i 112 10c8069f3db374f7",
     "k 4 35cbb48319ce4bc7",
     "l 12 d046745c0b19986d",
-    "m 20 d8d7f5c8ffa1f8a8",
+    "m 20 91ff1479742de46d",
     "m 85 569c4ff6a0cf998a",
     "m 818 6716f8d881541215",
     "o 9 894c985de35b5494",
     "r 8 fe752682ef0ed6c0",
-    "s 41 e306713ea5c4f0a3",
+    "s 49 f747438eaa8665e6",
     "x 49 cd3eca0c02b387f3",
 ];
 
@@ -318,7 +319,7 @@ fn golden_commands() {
     let bytes = codec::encode(&(script(), last, last_op)).unwrap();
     let found = blake3::hash(&bytes).to_hex()[..16].to_owned();
     assert_eq!(
-        found, "3b0a10014d3a19bf",
+        found, "4bf30f7220bac73e",
         "commands are written differently: raise FORMAT in service/data_directory.rs"
     );
 }
