@@ -257,7 +257,7 @@ fn a_conflict_finds_its_file_by_the_data_id_and_purges_only_the_other_version() 
         panic!("no conflict")
     };
     assert_eq!(bench.conflicts()[0].conflict.inode, file.inode);
-    bench.settle(file.inode, id, Settlement::Current).unwrap();
+    bench.resolve(file.inode, id, Resolution::Current).unwrap();
     let orphan = bench.state.orphans(None, 9).unwrap()[0].inode;
     assert_eq!(bench.state.data_of(&[orphan]).unwrap(), [id.keeper()]);
 }
