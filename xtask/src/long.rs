@@ -48,18 +48,14 @@ const ALL: &[Long] = &[
     Long {
         name: "deny",
         takes: "10 s",
-        what: "licences, bans and sources of all dependencies, by deny.toml; or the checks that you name",
+        what: "advisories, licences, bans and sources of all dependencies, by deny.toml; or the checks that you name",
         run: deny,
     },
 ];
 
-/// Not part of the gate, because cargo-deny takes minutes to install, and its check of advisories
-/// needs GitHub.
+/// The gate leaves out the advisories, because they come from GitHub.
 fn deny(checks: &[String]) -> Result<()> {
     let mut arguments = vec!["deny", "check"];
-    if checks.is_empty() {
-        arguments.extend(["bans", "licenses", "sources"]);
-    }
     arguments.extend(checks.iter().map(String::as_str));
     cargo(&arguments).context("`cargo install cargo-deny --locked` installs what this needs")
 }

@@ -5,47 +5,13 @@
 mod house;
 mod long;
 mod run;
+mod verify;
 
 use std::process::ExitCode;
 
 use anyhow::Result;
 
 use run::{cargo, harness, sim};
-
-/// Everything uses one profile and one target directory, so the tests run the same binary that
-/// users build. Every step builds the whole workspace: in a build of a part, dependencies have
-/// fewer features, and would be compiled again.
-const VERIFY: &[&[&str]] = &[
-    &["fmt", "--all", "--check"],
-    &[
-        "clippy",
-        "--release",
-        "--workspace",
-        // Not `--all-targets`, which ignores `test = false` in a manifest.
-        "--lib",
-        "--bins",
-        "--tests",
-        "--examples",
-        "--locked",
-        "--",
-        "-D",
-        "warnings",
-    ],
-    // Programs and tests in one step, because few crates are left to compile towards the end of
-    // each.
-    &["build", "--release", "--workspace", "--lib", "--bins", "--tests"],
-    &["test", "--release", "--workspace"],
-    &[
-        "doc",
-        "--release",
-        "--workspace",
-        "--no-deps",
-        "--document-private-items",
-    ],
-];
-
-/// Number of simulator seeds that `verify` runs.
-const SEEDS: &str = "2000";
 
 const FIX: &[&[&str]] = &[
     &[
@@ -73,7 +39,7 @@ const USAGE: &str = "usage: cargo xtask verify | fix | house | sim ... | faults 
 
 fn main() -> ExitCode {
     let steps = match std::env::args().nth(1).as_deref() {
-        Some("verify") => return finish(verify()),
+        Some("verify") => return finish(verify::run()),
         Some("fix") => FIX,
         Some("faults") => {
             let arguments: Vec<String> = std::env::args().skip(2).collect();
@@ -88,17 +54,6 @@ fn main() -> ExitCode {
         }
     };
     finish(steps.iter().try_for_each(|step| cargo(step)))
-}
-
-fn verify() -> Result<()> {
-    VERIFY.iter().try_for_each(|step| cargo(step))?;
-    sim(&["--seeds", SEEDS].map(str::to_owned))?;
-    // The simulator must also find the planted bugs.
-    if sim(&["--planted", "known"].map(str::to_owned)).is_ok() {
-        return Ok(());
-    }
-    eprintln!("some seeds in tests/sim/planted.txt no longer find their bug: searching for others to write there");
-    sim(&["--planted", "all"].map(str::to_owned))
 }
 
 fn finish(result: Result<()>) -> ExitCode {

@@ -1,5 +1,6 @@
 //! Runs Cargo, and the programs that it has built.
 
+use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
@@ -15,7 +16,10 @@ const HARNESS: &[&str] = &["build", "--release", "--quiet", "--workspace"];
 
 /// The crates that are compiled again with planted bugs, and how far they are optimized for a
 /// search, which runs for minutes. Known seeds run for seconds, so for them nothing is optimized.
-const PLANTED_CRATES: [(&str, u8); 14] = [
+const PLANTED_CRATES: [(&str, u8); 17] = [
+    ("dfs-audit", 3),
+    ("dfs-health", 1),
+    ("dfs-metrics", 3),
     ("dfs-consensus", 1),
     ("dfs-crypto", 1),
     ("dfs-net", 1),
@@ -73,11 +77,17 @@ fn run(binary: &str, arguments: &[String]) -> Result<()> {
 }
 
 pub(crate) fn cargo(arguments: &[&str]) -> Result<()> {
+    cargo_with(&[], arguments)
+}
+
+/// Runs Cargo with more variables in its environment.
+pub(crate) fn cargo_with(variables: &[(&str, &OsStr)], arguments: &[&str]) -> Result<()> {
     eprintln!("+ cargo {}", arguments.join(" "));
     let start = Instant::now();
     let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(arguments)
         .env("RUSTDOCFLAGS", RUSTDOC_FLAGS)
+        .envs(variables.iter().copied())
         .status()
         .context("cargo does not start")?;
     if !status.success() {

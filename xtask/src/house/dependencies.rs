@@ -47,3 +47,18 @@ fn every_dependency_is_used() {
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
+
+/// The gate builds with the pinned toolchain, and so proves the minimum version only if they agree.
+#[test]
+fn the_toolchain_is_the_minimum_supported_rust_version() {
+    let toolchain = fs::read_to_string(root().join("rust-toolchain.toml")).unwrap();
+    let pinned = concat!("channel = \"", env!("CARGO_PKG_RUST_VERSION"), ".");
+    assert!(toolchain.contains(pinned), "{toolchain}");
+    for package in crates().unwrap() {
+        assert!(
+            package.manifest.contains("rust-version.workspace = true"),
+            "{}",
+            package.name
+        );
+    }
+}
