@@ -15,6 +15,7 @@ pub mod conflict;
 pub mod cut;
 pub mod errno;
 pub mod error;
+pub mod format;
 pub mod health;
 pub mod id;
 pub mod inode_rules;

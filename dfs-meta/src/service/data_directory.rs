@@ -8,6 +8,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use dfs_common::format::{Format, FormatMark, Upgradable};
 use dfs_common::{ClusterId, NodeName};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -15,15 +16,29 @@ use serde::{Deserialize, Serialize};
 
 use super::error::StartError;
 
-/// Version of the directory's layout. The server refuses any other.
+/// Version of everything in the directory: its layout, the log's commands and the rows.
 const FORMAT: u32 = 14;
+
+const CURRENT: Format<'_> = Format {
+    version: FORMAT,
+    upgrade: None,
+};
+
+/// The oldest format that a later program upgrades.
+const FIRST_UPGRADABLE: u32 = 14;
+
+const _: () = assert!(
+    CURRENT.version <= FIRST_UPGRADABLE || CURRENT.upgrade.is_some(),
+    "a new format needs an upgrade; see FORMATS.md"
+);
 
 const LOCK_FILE: &str = "LOCK";
 const NODE_FILE: &str = "node.json";
 
 #[derive(Debug, Serialize, Deserialize)]
 struct NodeFile {
-    format: u32,
+    #[serde(flatten)]
+    mark: FormatMark,
     cluster: String,
     node: String,
 }
@@ -37,19 +52,31 @@ pub(super) struct DataDirectory {
 
 impl DataDirectory {
     /// Creates the directory if it does not exist, locks it, and checks or records its owner.
+    /// Upgrades it if it has the previous format.
     pub(super) fn open(path: &Path, cluster: ClusterId, node: NodeName) -> Result<Self, StartError> {
+        Self::open_as(CURRENT, path, cluster, node)
+    }
+
+    fn open_as(format: Format<'_>, path: &Path, cluster: ClusterId, node: NodeName) -> Result<Self, StartError> {
         fs::create_dir_all(path).map_err(StartError::io("create the data directory", path))?;
         let lock = lock(path)?;
         let file = path.join(NODE_FILE);
+        let owned = Owned {
+            path,
+            lock: &lock,
+            cluster,
+            node,
+        };
         match fs::read(&file) {
-            Ok(bytes) => check(path, &bytes, cluster, node)?,
+            Ok(bytes) => {
+                let found = check(path, &bytes, cluster, node)?;
+                format.ensure(found, &owned).map_err(|source| StartError::Format {
+                    path: path.to_path_buf(),
+                    source,
+                })?;
+            }
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
-                let mine = NodeFile {
-                    format: FORMAT,
-                    cluster: cluster.to_string(),
-                    node: node.to_string(),
-                };
-                replace(&file, &mine)?;
+                owned.record(format.mark()).map_err(StartError::io("write", &file))?;
             }
             Err(e) => return Err(StartError::io("read", &file)(e)),
         }
@@ -90,6 +117,37 @@ impl DataDirectory {
     }
 }
 
+/// A locked directory and the node that it belongs to.
+struct Owned<'a> {
+    path: &'a Path,
+    /// Opened before an upgrade writes, so that a sync through it reports every failed write.
+    lock: &'a File,
+    cluster: ClusterId,
+    node: NodeName,
+}
+
+impl Upgradable for Owned<'_> {
+    fn path(&self) -> &Path {
+        self.path
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(rustix::fs::syncfs(self.lock)?)
+    }
+
+    fn record(&self, mark: FormatMark) -> io::Result<()> {
+        if let Some(steps_done) = mark.upgrade_steps_done {
+            tracing::info!(format = mark.format, steps_done, "upgrading the data directory");
+        }
+        let content = NodeFile {
+            mark,
+            cluster: self.cluster.to_string(),
+            node: self.node.to_string(),
+        };
+        write_json(&self.path.join(NODE_FILE), &content)
+    }
+}
+
 fn lock(path: &Path) -> Result<File, StartError> {
     let file = path.join(LOCK_FILE);
     let mut lock = OpenOptions::new()
@@ -118,25 +176,11 @@ fn lock(path: &Path) -> Result<File, StartError> {
     Ok(lock)
 }
 
-fn check(path: &Path, bytes: &[u8], cluster: ClusterId, node: NodeName) -> Result<(), StartError> {
+fn check(path: &Path, bytes: &[u8], cluster: ClusterId, node: NodeName) -> Result<FormatMark, StartError> {
     let found: NodeFile = serde_json::from_slice(bytes).map_err(|source| StartError::NodeFile {
         path: path.join(NODE_FILE),
         source,
     })?;
-    if found.format > FORMAT {
-        return Err(StartError::NewerFormat {
-            path: path.to_path_buf(),
-            found: found.format,
-            known: FORMAT,
-        });
-    }
-    if found.format < FORMAT {
-        return Err(StartError::OlderFormat {
-            path: path.to_path_buf(),
-            found: found.format,
-            known: FORMAT,
-        });
-    }
     if found.cluster != cluster.to_string() || found.node != node.to_string() {
         return Err(StartError::Foreign {
             path: path.to_path_buf(),
@@ -146,27 +190,23 @@ fn check(path: &Path, bytes: &[u8], cluster: ClusterId, node: NodeName) -> Resul
             cluster,
         });
     }
-    Ok(())
+    Ok(found.mark)
 }
 
 /// Writes and syncs a new file, renames it over the old one, and syncs the directory. A crash
 /// leaves either the old content or the new one.
 pub(super) fn replace(file: &Path, content: &impl Serialize) -> Result<(), StartError> {
+    write_json(file, content).map_err(StartError::io("write", file))
+}
+
+fn write_json(file: &Path, content: &impl Serialize) -> io::Result<()> {
     let temporary = file.with_extension("json.new");
-    let bytes = serde_json::to_vec_pretty(content).map_err(|source| StartError::NodeFile {
-        path: file.to_path_buf(),
-        source,
-    })?;
-    let write = || {
-        let mut out = File::create(&temporary)?;
-        out.write_all(&bytes)?;
-        out.write_all(b"\n")?;
-        out.sync_all()?;
-        fs::rename(&temporary, file)?;
-        let directory = file.parent().unwrap_or(Path::new("/"));
-        File::open(directory)?.sync_all()
-    };
-    write().map_err(StartError::io("write", file))
+    let mut out = File::create(&temporary)?;
+    out.write_all(&serde_json::to_vec_pretty(content)?)?;
+    out.write_all(b"\n")?;
+    out.sync_all()?;
+    fs::rename(&temporary, file)?;
+    File::open(file.parent().unwrap_or(Path::new("/")))?.sync_all()
 }
 
 #[cfg(test)]
@@ -204,5 +244,57 @@ mod tests {
         assert!(error.contains(&format!("format {}", FORMAT + 1)), "{error}");
         fs::write(path.join(NODE_FILE), "{").unwrap();
         assert!(open(cluster, node).unwrap_err().contains("node.json"));
+    }
+
+    #[test]
+    fn a_made_up_next_version_upgrades_the_directory_although_it_is_interrupted() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, node) = (directory.path(), NodeName::new(Role::Meta, 1));
+        let open = |format, cluster| {
+            DataDirectory::open_as(format, path, ClusterId([cluster; 16]), node).map_err(|e| e.to_string())
+        };
+        open(CURRENT, 1).unwrap();
+        fs::write(path.join("old"), "content").unwrap();
+        // Each step fails once, after it has done its work.
+        let calls = std::cell::Cell::new(0);
+        let interrupt = || match calls.replace(calls.get() + 1) {
+            0 | 2 => Err(io::Error::other("interrupted")),
+            _ => Ok(()),
+        };
+        let convert = |path: &Path| {
+            fs::write(path.join("new"), fs::read(path.join("old"))?.to_ascii_uppercase())?;
+            interrupt()
+        };
+        let remove = |path: &Path| match fs::remove_file(path.join("old")) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => interrupt(),
+        };
+        let next = Format {
+            version: CURRENT.version + 1,
+            upgrade: Some(&[&convert, &remove]),
+        };
+        let after_next = Format {
+            version: CURRENT.version + 2,
+            ..next
+        };
+        for too_new in [after_next, Format { upgrade: None, ..next }] {
+            let error = open(too_new, 1).unwrap_err();
+            assert!(
+                error.contains("cannot read formats before") && !error.contains('\n'),
+                "{error}"
+            );
+        }
+        assert!(open(next, 2).unwrap_err().contains("belongs to"));
+        open(CURRENT, 1).unwrap();
+        for _ in 0..2 {
+            assert!(open(next, 1).unwrap_err().contains("interrupted"));
+            assert!(open(CURRENT, 1).unwrap_err().contains("newer dfs"));
+            assert!(open(after_next, 1).unwrap_err().contains("partly upgraded"));
+        }
+        open(next, 1).unwrap();
+        open(next, 1).unwrap();
+        assert_eq!(calls.get(), 4);
+        assert_eq!(fs::read(path.join("new")).unwrap(), b"CONTENT");
+        assert!(!path.join("old").exists());
     }
 }

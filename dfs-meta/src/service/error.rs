@@ -4,6 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use dfs_common::format::FormatError;
 use dfs_common::{ClusterId, Error, ErrorCode, MetaId, NodeName, Reason};
 
 use dfs_consensus::ConsensusError;
@@ -30,17 +31,8 @@ pub enum StartError {
         me: NodeName,
         cluster: ClusterId,
     },
-    #[error(
-        "data directory {} has format {found}, this program knows {known}: start the newer program",
-        path.display()
-    )]
-    NewerFormat { path: PathBuf, found: u32, known: u32 },
-    #[error(
-        "{} has format {found}, and this program cannot read formats before {known}: keep it for the program that \
-         wrote it, or give an empty directory",
-        path.display()
-    )]
-    OlderFormat { path: PathBuf, found: u32, known: u32 },
+    #[error("data directory {} {source}", path.display())]
+    Format { path: PathBuf, source: FormatError },
     #[error("{} is damaged ({source}): restore it, or give an empty directory and let the others fill it", path.display())]
     NodeFile { path: PathBuf, source: serde_json::Error },
     #[error("the configuration does not fit: {}", .0.detail)]
@@ -87,9 +79,8 @@ impl Reason for StartError {
         match self {
             Self::Io { .. } | Self::NodeFile { .. } | Self::CutOff(_) => ErrorCode::Internal,
             Self::InUse { .. } => ErrorCode::Busy,
-            Self::Foreign { .. } | Self::NewerFormat { .. } | Self::OlderFormat { .. } | Self::OtherCluster { .. } => {
-                ErrorCode::Incompatible
-            }
+            Self::Format { source, .. } => source.code(),
+            Self::Foreign { .. } | Self::OtherCluster { .. } => ErrorCode::Incompatible,
             Self::NotMember(_) => ErrorCode::InvalidArgument,
             Self::OtherRole(_) | Self::OtherNode { .. } => ErrorCode::Unauthorized,
             Self::Config(e) | Self::Credentials(e) | Self::Network(e) | Self::State(e) => e.code,

@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use dfs_common::format::FormatError;
 use dfs_common::{ClusterId, Error, ErrorCode, NodeName, Reason};
 
 #[derive(Debug, thiserror::Error)]
@@ -20,8 +21,8 @@ pub(super) enum DirectoryError {
         .at.display()
     )]
     Unreadable { at: PathBuf, source: serde_json::Error },
-    #[error("data directory {} has format {found}, this program knows up to {known}: use a newer dfs", .at.display())]
-    Newer { at: PathBuf, found: u32, known: u32 },
+    #[error("data directory {} {source}", .at.display())]
+    Format { at: PathBuf, source: FormatError },
     #[error(
         "data directory {} belongs to cluster {found}, not to {cluster}: set another `data` in its node.toml",
         .at.display()
@@ -33,19 +34,16 @@ pub(super) enum DirectoryError {
     },
     #[error("data directory {} belongs to {found}, not to {name}: set another `data` in its node.toml", .at.display())]
     OtherNode { at: PathBuf, found: String, name: NodeName },
-    #[error("node.json cannot be written: {0}")]
-    Encoding(serde_json::Error),
 }
 
 impl Reason for DirectoryError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull => ErrorCode::NoSpace,
-            Self::Io { .. } | Self::Encoding(_) => ErrorCode::Internal,
+            Self::Io { .. } => ErrorCode::Internal,
             Self::InUse { .. } => ErrorCode::Busy,
-            Self::Unreadable { .. } | Self::Newer { .. } | Self::OtherCluster { .. } | Self::OtherNode { .. } => {
-                ErrorCode::Incompatible
-            }
+            Self::Format { source, .. } => source.code(),
+            Self::Unreadable { .. } | Self::OtherCluster { .. } | Self::OtherNode { .. } => ErrorCode::Incompatible,
         }
     }
 }

@@ -105,6 +105,9 @@ impl ChunkStore {
             .map_or_else(StoreId::default, |superblock| superblock.store)
     }
 
+    /// Version of the store's files.
+    pub const FORMAT_VERSION: u32 = format::FORMAT_VERSION;
+
     /// The file that marks a store as poisoned; see [`Self::poisoned`].
     pub const FAULT_MARK: &'static str = POISON_FILE;
 
