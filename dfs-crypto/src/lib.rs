@@ -12,6 +12,7 @@ pub mod error;
 pub mod file;
 pub mod key;
 pub mod keyring;
+mod lthash;
 pub mod nonce;
 pub mod record;
 pub mod signature;
@@ -23,6 +24,7 @@ pub use certificate::{CertificateAuthority, Credentials, PeerIdentity, identity_
 pub use error::{CryptoError, Result};
 pub use key::{FileKey, Kek, KeyBinding, MetaKey, RootKey};
 pub use keyring::Keyring;
+pub use lthash::LtHash;
 pub use nonce::NonceSource;
 pub use record::{NameHasher, RecordSealer};
 pub use signature::{Signer, Verifier};

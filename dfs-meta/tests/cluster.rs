@@ -29,8 +29,10 @@ use dfs_common::{
     ClusterId, ErrorCode, Incarnation, InodeId, MetaId, NodeName, Role, RoutingTable, RoutingVersion, SequenceNumber,
     SessionId, StorageId, StoreId, ValidName,
 };
-use dfs_crypto::{CertificateAuthority, RootKey};
+use dfs_consensus::{MachineError, Seal};
+use dfs_crypto::{CertificateAuthority, MetaKey, RecordSealer, RootKey};
 use dfs_meta::service::{MetaOptions, MetaServer};
+use dfs_meta::store::{SledStore, StateDigest};
 use dfs_net::Endpoint;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -439,4 +441,59 @@ async fn strangers_and_wrong_starts_are_refused() {
     other.issue(MetaId(1).into()).unwrap().save(&foreign).unwrap();
     options.credentials = foreign;
     assert!(start(options).await.contains("cluster"));
+}
+
+struct Sealer(RecordSealer);
+
+impl Seal for Sealer {
+    fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {
+        Ok(self.0.seal(aad, plain)?)
+    }
+
+    fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, MachineError> {
+        Ok(self.0.open(aad, sealed)?)
+    }
+}
+
+/// The digest on the disk of a stopped server.
+fn digest(options: &MetaOptions) -> StateDigest {
+    let key = MetaKey::load(&options.credentials.join("meta.key")).unwrap();
+    let sealer = Sealer(key.sealer(CipherLibrary::default()).unwrap());
+    SledStore::open(&options.data.join("state"), sealer)
+        .unwrap()
+        .digest()
+        .unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn servers_at_the_same_position_have_the_same_digest() {
+    let mut cluster = Cluster::start().await;
+    let user = cluster.user(NodeName::new(Role::Client, 1)).await;
+    user.open_session().await;
+    cluster.stop_server(3).await;
+    let earlier = digest(&cluster.options(3));
+    // The third server applies these later, and in other batches.
+    for _ in 0..20 {
+        user.open_session().await;
+    }
+    cluster.start_server(3).await;
+    // A command of the leader's own may be in flight when the servers stop.
+    for seconds in 1..=5 {
+        user.open_session().await;
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        cluster.servers.values().for_each(|server| server.stop.cancel());
+        for id in 1..=3 {
+            cluster.stop_server(id).await;
+        }
+        let found = [1, 2, 3].map(|id| digest(&cluster.options(id)));
+        if found.iter().all(|one| one.position == found[0].position) {
+            assert!(found.iter().all(|one| *one == found[0]), "{found:?}");
+            assert_ne!(found[0].digest, earlier.digest);
+            return;
+        }
+        for id in 1..=3 {
+            cluster.start_server(id).await;
+        }
+    }
+    panic!("the servers never stopped at the same position");
 }

@@ -48,7 +48,7 @@ pub(super) async fn diverged(
 ) -> Result<MetaResponse> {
     let (chunk, node) = (divergence.chunk, divergence.node);
     let blocks = divergence.blocks.len();
-    check_predecessor(shared, peer, (divergence.chain, chunk), node)?;
+    check_resync_source(shared, peer, (divergence.chain, chunk), node)?;
     check_divergence(&divergence)?;
     match shared.propose(CommandKind::Diverged(divergence), time).await? {
         Outcome::Verdict(verdict) => {
@@ -68,7 +68,7 @@ pub(super) async fn reconciled(
     conflict: Option<ConflictId>,
     time: Duration,
 ) -> Result<MetaResponse> {
-    check_predecessor(shared, peer, (chain, chunk), node)?;
+    check_resync_source(shared, peer, (chain, chunk), node)?;
     let command = CommandKind::Reconciled {
         chunk,
         node,
@@ -106,7 +106,7 @@ pub(super) async fn data_owners(shared: &Shared, data: Vec<DataId>) -> Result<Me
 
 /// Checks that this peer resyncs that member of the chain, and that the chunk is in the chain,
 /// according to the present routing table.
-fn check_predecessor(
+fn check_resync_source(
     shared: &Shared,
     peer: NodeName,
     (chain, chunk): (ChainId, ChunkId),

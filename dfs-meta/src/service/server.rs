@@ -27,7 +27,7 @@ use super::replaced::Replaced;
 use super::shared::Shared;
 use super::wire::{BetweenServers, Requests, ToStorage};
 use super::witness::Witness;
-use crate::store::{SledStore, ValueSealer, WriteBack};
+use crate::store::{SledStore, WriteBack};
 use dfs_consensus::clocks::Clocks;
 use dfs_consensus::room::Room;
 use dfs_consensus::{
@@ -160,11 +160,12 @@ impl MetaServer {
         // The log already makes commands durable. This makes the next start quick.
         match tokio::task::spawn_blocking(move || {
             state.store().drain()?;
-            state.store().below().flush()
+            state.store().below().flush()?;
+            state.store().below().digest()
         })
         .await
         {
-            Ok(Ok(())) => {}
+            Ok(Ok(written)) => info!(digest = %written.digest, "the applied state is written out"),
             Ok(Err(e)) => warn!(error = %e, "the applied state was not written out; it is rebuilt at the next start"),
             Err(e) => warn!(error = %e, "writing out the applied state was cut off"),
         }
@@ -425,16 +426,6 @@ impl Base {
 /// One sealer for rows, log records and snapshots. Their associated data differ, so none can be
 /// taken for another.
 struct Sealed(RecordSealer);
-
-impl ValueSealer for Sealed {
-    fn seal(&self, associated: &[u8], plain: &[u8]) -> dfs_common::Result<Vec<u8>> {
-        Ok(self.0.seal(associated, plain)?)
-    }
-
-    fn open(&self, associated: &[u8], sealed: &[u8]) -> dfs_common::Result<Vec<u8>> {
-        Ok(self.0.open(associated, sealed)?)
-    }
-}
 
 impl Seal for Sealed {
     fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {

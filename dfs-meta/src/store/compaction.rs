@@ -17,7 +17,7 @@ use dfs_common::wire::meta::DiskRoom;
 use dfs_namespace::store::StoreError;
 use dfs_tasks::tolerated;
 
-use super::database::{DIGEST_KEY, Database, Sum, backend};
+use super::database::{CHECKSUM_KEY, Database, Sum, backend};
 
 /// A database is copied when it exceeds its rows by this much.
 const WORTH: Excess = Excess {
@@ -209,7 +209,7 @@ impl Compaction {
         let (mut copied, mut last, mut bytes) = (copy.sum, None, 0);
         for row in current
             .tree()?
-            .range(copy.passed.as_slice()..&DIGEST_KEY)
+            .range(copy.passed.as_slice()..&CHECKSUM_KEY)
             .take(STEP_ROWS)
         {
             let (key, sealed) = row.map_err(backend("reading rows"))?;
@@ -329,6 +329,7 @@ mod tests {
     use std::path::Path;
 
     use super::super::SledStore;
+    use super::super::digest::from_scratch;
     use super::super::sealed::Plain;
     use super::*;
     use dfs_namespace::store::{Batch, MemoryStore, Rows, Store};
@@ -378,7 +379,9 @@ mod tests {
 
         fn check(&self) {
             let (from, to) = EVERYTHING;
-            assert!(self.0.scan(&from, &to, 10_000).unwrap() == self.1.scan(&from, &to, 10_000).unwrap());
+            let rows = self.1.scan(&from, &to, 10_000).unwrap();
+            assert!(self.0.scan(&from, &to, 10_000).unwrap() == rows);
+            assert_eq!(self.0.digest().unwrap().digest, from_scratch(&rows));
         }
     }
 

@@ -1,10 +1,12 @@
-//! One sled database, with a digest of its rows.
+//! One sled database, with a checksum of its rows.
 //!
 //! sled 0.34 keeps batches atomic and in order over a crash. But its flush does not make the file's
 //! size durable, and its recovery may panic on damaged files. Neither matters here, since missing
 //! and broken rows are rebuilt from the log. This module only has to notice them. So every batch
-//! carries a digest of all rows, and a database whose rows do not match their digest does not open.
-//! (A damaged value would not open anyway, but nobody would notice a missing row.)
+//! carries a checksum of all rows, and a database whose rows do not match it does not open. (A
+//! damaged value would not open anyway, but nobody would notice a missing row.) The checksum covers
+//! sealed bytes, so a start and a compaction decrypt nothing. It guards against accidents only;
+//! servers compare the [`digest`](super::digest).
 
 use std::path::PathBuf;
 use std::sync::mpsc;
@@ -28,11 +30,11 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 /// dropping a database waits at most this long.
 const CLOSES_WITHIN: Duration = Duration::from_secs(10);
 
-/// Key of the digest. It sorts after the keys of all rows.
-pub(super) const DIGEST_KEY: [u8; 2] = [0xff, 0x01];
+/// Key of the checksum. It sorts after the keys of all rows.
+pub(super) const CHECKSUM_KEY: [u8; 2] = [0xff, 0x01];
 
-/// What one row adds to the digest. The digest is a sum, so a batch can update it from its own rows
-/// alone, and the order of rows does not matter.
+/// What one row adds to the checksum. A batch can update a sum from its own rows alone, and the
+/// order of rows does not matter.
 fn weight(key: &[u8], sealed: &[u8]) -> u128 {
     let mut hasher = blake3::Hasher::new();
     hasher.update(&(key.len() as u64).to_le_bytes());
@@ -43,45 +45,45 @@ fn weight(key: &[u8], sealed: &[u8]) -> u128 {
     u128::from_le_bytes(first)
 }
 
-/// The digest and the size of all rows.
+/// The checksum and the size of all rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sum {
-    digest: u128,
+    checksum: u128,
     /// Size of all keys and sealed values.
     pub(super) bytes: u64,
 }
 
 impl Sum {
     pub(super) fn add(&mut self, key: &[u8], sealed: &[u8]) {
-        self.digest = self.digest.wrapping_add(weight(key, sealed));
+        self.checksum = self.checksum.wrapping_add(weight(key, sealed));
         self.bytes += (key.len() + sealed.len()) as u64;
     }
 
     pub(super) fn remove(&mut self, key: &[u8], sealed: &[u8]) {
-        self.digest = self.digest.wrapping_sub(weight(key, sealed));
+        self.checksum = self.checksum.wrapping_sub(weight(key, sealed));
         self.bytes = self.bytes.saturating_sub((key.len() + sealed.len()) as u64);
     }
 }
 
-/// Computes the sum of all rows, and checks it against the digest of the last batch.
+/// Computes the sum of all rows, and checks it against the checksum of the last batch.
 fn checked_sum(tree: &sled::Tree) -> Result<Sum, String> {
     let mut recorded = None;
     let mut sum = Sum::default();
     for row in tree {
         let (key, value) = row.map_err(|error| error.to_string())?;
-        if key == DIGEST_KEY {
+        if key == CHECKSUM_KEY {
             let bytes: &[u8] = &value;
             recorded = Some(u128::from_le_bytes(
-                bytes.try_into().map_err(|_| "its digest has a wrong length")?,
+                bytes.try_into().map_err(|_| "its checksum has a wrong length")?,
             ));
         } else {
             sum.add(&key, &value);
         }
     }
-    if recorded.unwrap_or(0) == sum.digest {
+    if recorded.unwrap_or(0) == sum.checksum {
         Ok(sum)
     } else {
-        Err("its rows do not add up to its digest: some are lost or damaged".into())
+        Err("its rows do not add up to its checksum: some are lost or damaged".into())
     }
 }
 
@@ -133,9 +135,9 @@ impl Database {
         }
     }
 
-    /// Commits rows together with the resulting digest.
+    /// Commits rows together with the resulting checksum.
     pub(super) fn apply(&self, mut batch: sled::Batch, sum: Sum) -> Result<(), StoreError> {
-        batch.insert(&DIGEST_KEY, &sum.digest.to_le_bytes());
+        batch.insert(&CHECKSUM_KEY, &sum.checksum.to_le_bytes());
         self.tree()?.apply_batch(batch).map_err(backend("committing a batch"))
     }
 
@@ -194,12 +196,12 @@ fn is_locked(error: &sled::Error) -> bool {
     matches!(error, sled::Error::Io(error) if error.to_string().contains("could not acquire lock"))
 }
 
-/// Updates the digest after a test has changed rows behind the store's back.
+/// Updates the checksum after a test has changed rows behind the store's back.
 #[cfg(test)]
-pub(crate) fn redigest(tree: &sled::Tree) {
+pub(crate) fn mend_checksum(tree: &sled::Tree) {
     let mut sum = Sum::default();
-    for (key, value) in tree.iter().flatten().filter(|(key, _)| key != &DIGEST_KEY) {
+    for (key, value) in tree.iter().flatten().filter(|(key, _)| key != &CHECKSUM_KEY) {
         sum.add(&key, &value);
     }
-    tree.insert(DIGEST_KEY, &sum.digest.to_le_bytes()).unwrap();
+    tree.insert(CHECKSUM_KEY, &sum.checksum.to_le_bytes()).unwrap();
 }

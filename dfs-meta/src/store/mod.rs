@@ -7,14 +7,17 @@
 
 mod compaction;
 mod database;
+mod digest;
 mod pending;
 mod read_cache;
 mod sealed;
 #[cfg(test)]
 mod state_tests;
+mod thread;
 mod write_back;
 
 #[cfg(test)]
-use database::redigest;
-pub use sealed::{SledStore, ValueSealer};
+use database::mend_checksum;
+pub use digest::StateDigest;
+pub use sealed::SledStore;
 pub use write_back::WriteBack;

@@ -11,11 +11,14 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use dfs_common::wire::meta::DiskRoom;
-use dfs_namespace::store::{Batch, Row, Rows, Store, StoreError};
+use dfs_consensus::Seal;
+use dfs_crypto::LtHash;
+use dfs_namespace::store::{Batch, Row, Rows, Store, StoreError, keys};
 use parking_lot::{Mutex, RwLock};
 
 use super::compaction::Compaction;
 use super::database::{Database, Sum, backend};
+use super::digest::{self, DIGEST_KEY, StateDigest};
 
 /// Returns the number of the valid database. Removes everything else in the store's directory: an
 /// unfinished copy, and what a finished copy has left over.
@@ -41,16 +44,10 @@ fn numbered(directory: &Path) -> std::io::Result<u64> {
     Ok(lowest.unwrap_or(0))
 }
 
-/// Seals values; `associated` is the row's key.
-pub trait ValueSealer: Send + Sync + 'static {
-    fn seal(&self, associated: &[u8], plain: &[u8]) -> Result<Vec<u8>, dfs_common::Error>;
-    fn open(&self, associated: &[u8], sealed: &[u8]) -> Result<Vec<u8>, dfs_common::Error>;
-}
-
 /// Rows in sled, with sealed values.
 pub struct SledStore {
     directory: PathBuf,
-    sealer: Box<dyn ValueSealer>,
+    sealer: Box<dyn Seal>,
     /// Readers lock it for one call. A finished copy replaces it.
     current: RwLock<Database>,
     /// Locked during every operation that writes.
@@ -60,6 +57,8 @@ pub struct SledStore {
 struct Writing {
     /// The sum of all rows in the current database.
     sum: Sum,
+    /// The hash of its plain rows.
+    hash: LtHash,
     number: u64,
     compaction: Compaction,
 }
@@ -76,22 +75,37 @@ impl SledStore {
     /// # Errors
     /// [`StoreError::Open`] if sled cannot open it. The caller then deletes the directory and
     /// rebuilds the state.
-    pub fn open(directory: &Path, sealer: impl ValueSealer) -> Result<Self, StoreError> {
+    pub fn open(directory: &Path, sealer: impl Seal) -> Result<Self, StoreError> {
         let failed = |source| StoreError::Open {
             directory: directory.display().to_string(),
             source,
         };
         let number = numbered(directory).map_err(|error| failed(error.into()))?;
         let (database, sum) = Database::open(directory.join(number.to_string())).map_err(failed)?;
-        Ok(Self {
+        let store = Self {
             directory: directory.to_owned(),
             sealer: Box::new(sealer),
             current: RwLock::new(database),
             writing: Mutex::new(Writing {
                 sum,
+                hash: LtHash::EMPTY,
                 number,
                 compaction: Compaction::default(),
             }),
+        };
+        if sum != Sum::default() {
+            let stored = store.get(&DIGEST_KEY)?.and_then(|bytes| LtHash::from_bytes(&bytes));
+            store.writing.lock().hash = stored.ok_or_else(|| failed("it has rows, but no digest".into()))?;
+        }
+        Ok(store)
+    }
+
+    /// The digest after the last commit.
+    pub fn digest(&self) -> Result<StateDigest, StoreError> {
+        let writing = self.writing.lock();
+        Ok(StateDigest {
+            position: self.get(&keys::POSITION)?,
+            digest: writing.hash.digest(),
         })
     }
 
@@ -102,8 +116,15 @@ impl SledStore {
     }
 
     fn open_value(&self, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, StoreError> {
-        self.sealer.open(key, sealed).map_err(|source| StoreError::Unsealable {
-            source: Box::new(source),
+        self.sealer
+            .open(key, sealed)
+            .map_err(|source| StoreError::Unsealable { source })
+    }
+
+    fn seal_value(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, StoreError> {
+        self.sealer.seal(key, plain).map_err(|source| StoreError::Backend {
+            doing: "sealing a row",
+            source,
         })
     }
 }
@@ -139,30 +160,38 @@ impl Store for SledStore {
         let mut sealed = sled::Batch::default();
         let mut sum = writing.sum;
         let mut copied = writing.compaction.batch();
-        for (key, value) in batch.into_rows() {
-            let old = current.tree()?.get(&key).map_err(backend("reading a row"))?;
-            if let Some(old) = &old {
-                sum.remove(&key, old);
-            } else if value.is_none() {
-                // It was written and removed before it got here, like most remembered answers.
-                continue;
-            }
-            let value = value
-                .map(|value| self.sealer.seal(&key, &value).map_err(StoreError::Encode))
-                .transpose()?;
-            if let Some(value) = &value {
-                sum.add(&key, value);
+        let mut hash = writing.hash.clone();
+        let stored = |key: &[u8]| current.tree()?.get(key).map_err(backend("reading a row"));
+        let mut write = |key: &[u8], old: Option<&[u8]>, plain: Option<&[u8]>| {
+            let new = plain.map(|plain| self.seal_value(key, plain)).transpose()?;
+            if let Some(old) = old {
+                sum.remove(key, old);
             }
             if let Some(copied) = &mut copied {
-                copied.row(&key, old.as_deref(), value.as_deref());
+                copied.row(key, old, new.as_deref());
             }
-            match value {
-                Some(value) => sealed.insert(key, value),
+            match new {
+                Some(new) => {
+                    sum.add(key, &new);
+                    sealed.insert(key, new);
+                }
                 None => sealed.remove(key),
             }
+            Ok::<_, StoreError>(())
+        };
+        for (key, value) in batch.iter() {
+            let old = stored(key)?;
+            let old_value = old.as_ref().map(|old| self.open_value(key, old)).transpose()?;
+            // Most remembered answers are written and removed before they get here.
+            if old_value.as_deref() != value {
+                digest::update(&mut hash, key, old_value.as_deref(), value)?;
+                write(key, old.as_deref(), value)?;
+            }
         }
+        write(&DIGEST_KEY, stored(&DIGEST_KEY)?.as_deref(), Some(hash.as_bytes()))?;
         current.apply(sealed, sum)?;
         writing.sum = sum;
+        writing.hash = hash;
         writing.compaction.commit(copied);
         Ok(())
     }
@@ -172,6 +201,7 @@ impl Store for SledStore {
         writing.compaction.give_up("the state is replaced");
         self.current.read().tree()?.clear().map_err(backend("clearing"))?;
         writing.sum = Sum::default();
+        writing.hash = LtHash::EMPTY;
         Ok(())
     }
 
@@ -181,6 +211,7 @@ impl Store for SledStore {
             sum,
             number,
             compaction,
+            ..
         } = &mut *writing;
         let next = self.directory.join((*number + 1).to_string());
         let copy = compaction.step(&self.current.read(), *sum, disk, next, Instant::now())?;
@@ -198,11 +229,11 @@ impl Store for SledStore {
 pub(super) struct Plain;
 
 #[cfg(test)]
-impl ValueSealer for Plain {
-    fn seal(&self, _: &[u8], plain: &[u8]) -> Result<Vec<u8>, dfs_common::Error> {
+impl Seal for Plain {
+    fn seal(&self, _: &[u8], plain: &[u8]) -> Result<Vec<u8>, dfs_consensus::MachineError> {
         Ok(plain.to_vec())
     }
-    fn open(&self, _: &[u8], sealed: &[u8]) -> Result<Vec<u8>, dfs_common::Error> {
+    fn open(&self, _: &[u8], sealed: &[u8]) -> Result<Vec<u8>, dfs_consensus::MachineError> {
         Ok(sealed.to_vec())
     }
 }
@@ -249,7 +280,8 @@ mod tests {
     /// state that did not exist.
     #[test]
     fn a_flipped_bit_changes_no_row_unnoticed() {
-        const COMMITS: u32 = 600;
+        // They fit into one segment of sled, so that no flip hits the padding between two.
+        const COMMITS: u32 = 100;
         const PLACES: usize = 40;
         let directory = tempfile::tempdir().unwrap();
         let written = directory.path().join("written");

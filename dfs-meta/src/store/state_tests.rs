@@ -2,13 +2,15 @@
 //! none is readable in the files.
 
 use dfs_common::wire::namespace::{NamespaceOp, XattrMode};
-use dfs_common::{Error, ErrorCode, InodeId};
+use dfs_common::{ErrorCode, InodeId};
+use dfs_consensus::{MachineError, Seal};
 use dfs_namespace::command::CommandKind;
 use dfs_namespace::state::State;
 use dfs_namespace::store::{MemoryStore, Rows, StoreError, keys};
 use dfs_namespace::testing::{Bench, CLUSTER, TestHash, export, script};
 
-use super::{SledStore, ValueSealer, redigest};
+use super::digest::{DIGEST_KEY, from_scratch};
+use super::{SledStore, mend_checksum};
 
 const TOP: InodeId = InodeId::ROOT;
 
@@ -25,19 +27,19 @@ fn mask(associated: &[u8], data: &[u8]) -> Vec<u8> {
     data.iter().zip(stream).map(|(byte, mask)| byte ^ mask).collect()
 }
 
-impl ValueSealer for TestSealer {
-    fn seal(&self, associated: &[u8], plain: &[u8]) -> Result<Vec<u8>, Error> {
+impl Seal for TestSealer {
+    fn seal(&self, associated: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {
         let check = crc32c::crc32c_append(crc32c::crc32c(associated), plain);
         Ok([mask(associated, plain), check.to_le_bytes().to_vec()].concat())
     }
 
-    fn open(&self, associated: &[u8], sealed: &[u8]) -> Result<Vec<u8>, Error> {
+    fn open(&self, associated: &[u8], sealed: &[u8]) -> Result<Vec<u8>, MachineError> {
         let (data, check) = sealed.split_at(sealed.len() - 4);
         let plain = mask(associated, data);
         if crc32c::crc32c_append(crc32c::crc32c(associated), &plain).to_le_bytes() == check {
             Ok(plain)
         } else {
-            Err(ErrorCode::Corrupt.into())
+            Err("it does not open".into())
         }
     }
 }
@@ -70,6 +72,7 @@ fn every_store_and_every_batching_gives_the_same_rows() {
     )
     .unwrap();
     assert_eq!(export(&again), before);
+    assert_eq!(again.store().digest().unwrap().digest, from_scratch(&before.0));
     assert_eq!(again.counts(), memory.counts());
 }
 
@@ -88,13 +91,14 @@ fn an_import_replaces_everything() {
         .unwrap();
     assert!(running.next_page().is_err(), "what it was reading is gone");
     drop(running);
+    assert_eq!(other.state.store().digest().unwrap().digest, from_scratch(&rows));
     assert_eq!(export(&other.state), (rows, position));
     assert_eq!(other.lookup(TOP, "to-be-gone"), Err(ErrorCode::NotFound));
     assert_eq!(other.state.counts(), memory.counts());
 }
 
 #[test]
-fn no_name_and_no_value_lies_on_the_disk_in_plaintext() {
+fn no_name_value_or_digest_lies_on_the_disk_in_plaintext() {
     let (directory, store) = sled();
     let mut bench = Bench::over(store);
     let file = bench.create(TOP, "canary-name").unwrap().inode;
@@ -113,6 +117,7 @@ fn no_name_and_no_value_lies_on_the_disk_in_plaintext() {
         label: "canary-label".into(),
     });
     bench.state.store().flush().unwrap();
+    let hash = bench.state.store().get(&DIGEST_KEY).unwrap().unwrap();
     drop(bench);
     let mut bytes = 0;
     let mut directories = vec![directory.path().to_path_buf()];
@@ -125,6 +130,7 @@ fn no_name_and_no_value_lies_on_the_disk_in_plaintext() {
             }
             let content = std::fs::read(&path).unwrap();
             bytes += content.len();
+            assert!(!content.windows(16).any(|window| window == &hash[..16]));
             assert!(
                 !content.windows(6).any(|window| window == b"canary"),
                 "{}",
@@ -155,8 +161,8 @@ fn a_row_moved_to_another_key_does_not_open() {
         let tree = database.open_tree("rows").unwrap();
         let top = tree.get(keys::inode(TOP)).unwrap().unwrap();
         tree.insert(keys::inode(InodeId(2)), top).unwrap();
-        // An attacker who moves rows can correct the digest too.
-        redigest(&tree);
+        // An attacker who moves rows can correct the checksum too.
+        mend_checksum(&tree);
     }
     let store = (0..500)
         .find_map(|_| {

@@ -12,7 +12,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use dfs_namespace::store::{Batch, Row, Rows, Store, StoreError};
@@ -21,6 +20,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 
 use super::pending::Pending;
 use super::read_cache::ReadCache;
+use super::thread::{Builder, JoinHandle};
 use dfs_consensus::room::Room;
 
 /// How long rows gather before they are written. Rows that change often (a directory, the log's
@@ -87,7 +87,7 @@ impl<S: Store> WriteBack<S> {
             changed: Condvar::new(),
         });
         let for_writer = Arc::clone(&shared);
-        let writer = std::thread::Builder::new()
+        let writer = Builder::new()
             .name("meta-store".into())
             .spawn(move || for_writer.write_batches())
             .map_err(|source| StoreError::Backend {
