@@ -92,6 +92,10 @@ fn messages_and_what_is_sealed() {
     encoded::<AppendEntriesRequest<TypeConfig>>();
     encoded::<VoteRequest<u64>>();
     encoded::<InstallSnapshotRequest<TypeConfig>>();
+    encoded::<openraft::raft::AppendEntriesResponse<u64>>();
+    encoded::<openraft::raft::VoteResponse<u64>>();
+    encoded::<openraft::raft::InstallSnapshotResponse<u64>>();
+    encoded::<crate::SelfReport>();
     encoded::<Entry>();
     encoded::<Position>();
     encoded::<SnapshotMeta>();

@@ -22,8 +22,10 @@ const KEEP: Duration = Duration::from_millis(1);
 /// Threads remembered. When there are more, expired answers are dropped.
 const MAX_THREADS: usize = 1_024;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Recent {
+    /// [`KEEP`], except in tests, which may be preempted for longer.
+    keep: Duration,
     threads: Mutex<HashMap<u32, Remembered>>,
     changes: AtomicU64,
 }
@@ -36,7 +38,21 @@ struct Remembered {
     at: Instant,
 }
 
+impl Default for Recent {
+    fn default() -> Self {
+        Self::new(KEEP)
+    }
+}
+
 impl Recent {
+    fn new(keep: Duration) -> Self {
+        Self {
+            keep,
+            threads: Mutex::default(),
+            changes: AtomicU64::new(0),
+        }
+    }
+
     /// Counts a change that begins or has ended: answers from before it become invalid. Returns the
     /// new count.
     pub(crate) fn changed(&self) -> u64 {
@@ -62,7 +78,7 @@ impl Recent {
         };
         let mut threads = self.threads.lock();
         if threads.len() >= MAX_THREADS {
-            threads.retain(|_, remembered| remembered.at.elapsed() < KEEP);
+            threads.retain(|_, remembered| remembered.at.elapsed() < self.keep);
         }
         if threads.len() < MAX_THREADS {
             threads.insert(thread, remembered);
@@ -75,7 +91,7 @@ impl Recent {
         let remembered = self.threads.lock().remove(&thread)?;
         let good = Some(remembered.attributes.inode) == inode
             && remembered.changes == self.now()
-            && remembered.at.elapsed() < KEEP;
+            && remembered.at.elapsed() < self.keep;
         good.then_some(remembered.attributes)
     }
 }
@@ -113,7 +129,7 @@ mod tests {
 
     #[test]
     fn serves_the_same_thread_once() {
-        let recent = Recent::default();
+        let recent = Recent::new(Duration::MAX);
         recent.remember(10, &attributes(), recent.now());
         assert!(recent.take(11, Some(FILE)).is_none());
         assert!(recent.take(10, Some(FILE)).is_some());
@@ -122,7 +138,7 @@ mod tests {
 
     #[test]
     fn any_other_request_of_the_thread_ends_it() {
-        let recent = Recent::default();
+        let recent = Recent::new(Duration::MAX);
         recent.remember(10, &attributes(), recent.now());
         assert!(recent.take(10, None).is_none());
         assert!(recent.take(10, Some(FILE)).is_none());
@@ -132,11 +148,12 @@ mod tests {
 
     #[test]
     fn a_change_in_between_or_time_ends_it() {
-        let recent = Recent::default();
+        let recent = Recent::new(Duration::MAX);
         let asked = recent.now();
         assert_eq!(recent.changed(), asked + 1);
         recent.remember(10, &attributes(), asked);
         assert!(recent.take(10, Some(FILE)).is_none());
+        let recent = Recent::default();
         recent.remember(10, &attributes(), recent.now());
         std::thread::sleep(KEEP);
         assert!(recent.take(10, Some(FILE)).is_none());
@@ -144,7 +161,7 @@ mod tests {
 
     #[test]
     fn unknown_threads_and_crowds_are_not_remembered() {
-        let recent = Recent::default();
+        let recent = Recent::new(Duration::MAX);
         recent.remember(0, &attributes(), recent.now());
         assert!(recent.take(0, Some(FILE)).is_none());
         for thread in 1..=3 * MAX_THREADS as u32 {

@@ -196,4 +196,13 @@ mod tests {
         assert!(prefix(0, u32::MAX).is_err());
         assert!(prefix(0, MAX_PAYLOAD_SIZE_BYTES as u32 + 1).is_err());
     }
+
+    #[test]
+    fn damaged_prefixes() {
+        dfs_fuzz::decoder(&[vec![0; PREFIX_BYTES]], 0, dfs_fuzz::no_checksums, |bytes| {
+            if let Some(Ok(prefix)) = bytes.first_chunk().copied().map(Prefix::parse) {
+                assert!(prefix.size_bytes() <= MAX_HEADER_SIZE_BYTES + MAX_PAYLOAD_SIZE_BYTES);
+            }
+        });
+    }
 }

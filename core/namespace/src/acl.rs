@@ -309,4 +309,9 @@ mod tests {
         assert_eq!(list.mode(), 0o660);
         assert_eq!(list.bits(Tag::NamedGroup(50)), Some(7), "the mask limits it");
     }
+
+    #[test]
+    fn damaged_lists() {
+        dfs_fuzz::decoder(&[with_user().encode()], 8 << 10, dfs_fuzz::no_checksums, Acl::decode);
+    }
 }

@@ -9,6 +9,18 @@ use super::Client;
 use crate::meta::mismatch;
 
 impl Client {
+    /// Finds a name in a directory. A path takes one call for each of its names.
+    ///
+    /// ```
+    /// # use dfs_common::{InodeId, Result, ValidName};
+    /// # async fn example(client: dfs_client::Client) -> Result<()> {
+    /// let mut inode = InodeId::ROOT;
+    /// for name in "projects/plan.txt".split('/') {
+    ///     inode = client.lookup(inode, &ValidName::new(name)?).await?.inode;
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn lookup(&self, parent: InodeId, name: &ValidName) -> Result<Attributes> {
         let name = name.clone();
         match self.ask(NamespaceRead::Lookup { parent, name }).await? {
@@ -95,6 +107,16 @@ impl Client {
             .map(|_| ())
     }
 
+    /// Moves a name atomically.
+    ///
+    /// ```
+    /// # use dfs_common::{InodeId, Result, ValidName, wire::namespace::{Caller, RenameMode}};
+    /// # async fn example(client: dfs_client::Client, me: Caller) -> Result<()> {
+    /// let (draft, plan) = (ValidName::new("draft")?, ValidName::new("plan")?);
+    /// client.rename(me, InodeId::ROOT, &draft, InodeId::ROOT, &plan, RenameMode::Replace).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn rename(
         &self,
         caller: Caller,

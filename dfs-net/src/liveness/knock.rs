@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use dfs_common::Backoff;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -49,10 +50,9 @@ async fn knock(address: SocketAddr) -> std::io::Result<Answer> {
     // Only a connected socket receives the port errors that the other kernel returns.
     socket.connect(address).await?;
     let end = Instant::now() + SILENCE;
-    let (mut next, mut pause) = (Instant::now(), AGAIN);
+    let (mut next, mut pauses) = (Instant::now(), Backoff::new(AGAIN, SILENCE));
     while Instant::now() < end {
-        next += pause;
-        pause *= 2;
+        next += pauses.next_pause();
         let exchange = async {
             socket.send(&packet()).await?;
             socket.recv(&mut [0; 64]).await

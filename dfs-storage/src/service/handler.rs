@@ -293,7 +293,8 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
         }
         StorageRequest::Scrub { start: true } => StorageResponse::Scrub(scrubber::request(node)),
         StorageRequest::Scrub { start: false } => StorageResponse::Scrub(scrubber::progress(node)),
-        _ => status(node),
+        StorageRequest::NodeStatus => status(node),
+        _ => return Err(RequestError::NotForNode.into()),
     };
     Ok((response, Bytes::new()))
 }

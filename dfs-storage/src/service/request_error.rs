@@ -26,6 +26,8 @@ pub(super) enum RequestError {
     TooManyBlocks { blocks: u32, limit: u32 },
     #[error("the request is not for a chain")]
     ForNoChain,
+    #[error("the request is not for the node itself")]
+    NotForNode,
     #[error("the chain answered without a response")]
     NoResponse,
     #[error("chain {0}: the request was dropped without an answer: retry")]
@@ -41,7 +43,9 @@ impl Reason for RequestError {
             Self::NotInChain { .. } => ErrorCode::NotInChain,
             Self::NotPredecessor { .. } => ErrorCode::StaleEpoch,
             Self::Stopping(_) => ErrorCode::Unreachable,
-            Self::TooManyDataIds { .. } | Self::TooManyBlocks { .. } | Self::ForNoChain => ErrorCode::BadMessage,
+            Self::TooManyDataIds { .. } | Self::TooManyBlocks { .. } | Self::ForNoChain | Self::NotForNode => {
+                ErrorCode::BadMessage
+            }
             Self::NoResponse => ErrorCode::Internal,
             Self::Replaced(_) => ErrorCode::Overloaded,
             Self::TimedOut { .. } => ErrorCode::Timeout,

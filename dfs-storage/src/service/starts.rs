@@ -122,4 +122,11 @@ mod tests {
         assert!(text.starts_with("dfs-starts 1 00000001764122222333 "));
         assert_eq!(parse(&text.replace("333", "334")), None);
     }
+
+    #[test]
+    fn damaged_lines() {
+        dfs_fuzz::decoder(&[line(17).into_bytes()], 8 << 10, dfs_fuzz::no_checksums, |bytes| {
+            assert!(matches!(parse(&String::from_utf8_lossy(bytes)), None | Some(17)));
+        });
+    }
 }

@@ -4,6 +4,7 @@
 
 use dfs_audit::export::{Header, Reader, line};
 use dfs_audit::{Actor, Checkpoint, Head, Note, Place, Record, Segment, Signature, Trail};
+use dfs_common::config::CipherLibrary;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::{Hello, Introduction, Lane};
@@ -38,6 +39,7 @@ fn greetings_and_messages() {
     encoded::<(Hello, Lane)>();
     encoded::<(Hello, Introduction)>();
     encoded::<NodeName>();
+    encoded::<dfs_common::Error>();
     encoded::<MetaRequest>();
     encoded::<MetaResponse>();
     encoded::<StorageRequest>();
@@ -55,6 +57,14 @@ fn commands_and_rows_of_metadata_servers() {
     encoded::<OrphanRow>();
     encoded::<TrashRow>();
     encoded::<XattrRow>();
+    encoded::<dfs_namespace::state::HealthRow>();
+    encoded::<dfs_common::AccessList>();
+    encoded::<dfs_common::Conflict>();
+    encoded::<dfs_common::HealthEvent>();
+    encoded::<dfs_common::RoutingTable>();
+    encoded::<dfs_common::Token>();
+    encoded::<dfs_common::User>();
+    encoded::<dfs_common::VolumeUsage>();
 }
 
 fn records(count: u64) -> Vec<String> {
@@ -188,4 +198,41 @@ fn certificates() {
             )
         },
     );
+}
+
+#[test]
+fn sealed_records() {
+    let key = dfs_crypto::MetaKey::from_bytes([1; 32]);
+    for library in [CipherLibrary::AwsLc, CipherLibrary::AesGcm] {
+        let sealer = key.sealer(library).unwrap();
+        let samples = [sealer.seal(b"place", b"content").unwrap()];
+        decoder(&samples, TEXT_MEMORY_BYTES, no_checksums, |bytes| {
+            assert_eq!(sealer.open(b"place", bytes).is_ok(), bytes == samples[0]);
+        });
+    }
+}
+
+#[test]
+fn sealed_blocks() {
+    let data = dfs_common::DataId {
+        origin: SessionId(1),
+        number: 2,
+    };
+    let (chunk, first) = (dfs_common::ChunkIndex(3), dfs_common::BlockIndex(4));
+    let key = dfs_crypto::FileKey::from_bytes([1; 32]);
+    let cipher = dfs_crypto::BlockCipher::new(CipherLibrary::AwsLc, CLUSTER, data, &key, 1).unwrap();
+    let mut samples = [Vec::new()];
+    cipher
+        .seal(
+            chunk,
+            first,
+            &[5; 4_100],
+            &dfs_crypto::NonceSource::default(),
+            &mut samples[0],
+        )
+        .unwrap();
+    decoder(&samples, TEXT_MEMORY_BYTES, no_checksums, |bytes| {
+        let opened = cipher.open(chunk, first, 4, 2, bytes, &mut [0; 4_100]);
+        assert_eq!(opened.is_ok(), bytes == samples[0]);
+    });
 }

@@ -1,6 +1,7 @@
 //! `parking_lot::Condvar`, which shuttle-parking_lot lacks.
 
 use std::sync::PoisonError;
+use std::time::Duration;
 
 use shuttle::sync::{Condvar as Inner, Mutex};
 use shuttle_parking_lot::MutexGuard;
@@ -25,6 +26,22 @@ impl Condvar {
         MutexGuard::unlocked(guard, || {
             drop(self.changed.wait_while(notified, |notified| *notified == before));
         });
+    }
+
+    /// Shuttle has no clock, so the time is up whenever it chooses this thread again.
+    pub fn wait_for<T>(&self, guard: &mut MutexGuard<'_, T>, _time: Duration) {
+        MutexGuard::unlocked(guard, shuttle::thread::yield_now);
+    }
+
+    pub fn wait_while_for<T>(
+        &self,
+        guard: &mut MutexGuard<'_, T>,
+        mut waits: impl FnMut(&mut T) -> bool,
+        time: Duration,
+    ) {
+        if waits(guard) {
+            self.wait_for(guard, time);
+        }
     }
 
     pub fn notify_all(&self) {

@@ -1,20 +1,37 @@
-//! The block log with locks that [Shuttle](https://docs.rs/shuttle) schedules. Shuttle runs one
-//! thread at a time and chooses at every lock which one continues, so a test tries thousands of
-//! orders, and a failure prints the order that reproduces it.
+//! The block log and the write-back layer of metadata servers, with locks that
+//! [Shuttle](https://docs.rs/shuttle) schedules. Shuttle runs one thread at a time and chooses at
+//! every lock which one continues, so a test tries thousands of orders, and a failure prints the
+//! order that reproduces it.
 //!
-//! The sources are those of dfs-storage, compiled a second time. `parking_lot` is this crate here,
-//! so the tests run the code that is shipped, not a copy or a model of it.
-#![allow(dead_code, unused_imports, reason = "dfs-storage uses the rest")]
+//! The sources are those of the servers, compiled a second time. This crate stands in for
+//! `parking_lot`, so the tests run the code that is shipped, not a copy or a model of it.
+#![allow(dead_code, unused_imports, reason = "the servers use the rest")]
 
+extern crate self as dfs_consensus;
 extern crate self as dfs_disk;
+extern crate self as dfs_tasks;
 extern crate self as parking_lot;
 
 mod condvar;
 #[path = "../../../dfs-disk/src/lib.rs"]
 pub mod disk;
+#[path = "../../../dfs-meta/src/store/pending.rs"]
+mod pending;
+#[path = "../../../dfs-meta/src/store/read_cache.rs"]
+mod read_cache;
+pub mod room;
 #[path = "../../../dfs-storage/src/store/mod.rs"]
 pub mod store;
+#[path = "../../../dfs-meta/src/store/write_back.rs"]
+pub mod write_back;
 
 pub use condvar::Condvar;
 pub use disk::{Disk, DiskFile, meaning};
+use shuttle::thread;
 pub use shuttle_parking_lot::{Mutex, MutexGuard, RwLock};
+
+/// `dfs_tasks::tolerated`, except that a panic fails the test.
+#[expect(clippy::unnecessary_wraps, reason = "it has the signature of the original")]
+fn tolerated<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {
+    Ok(work())
+}

@@ -9,20 +9,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
+use clap::{ArgAction, Parser};
 use dfs_sim::shrink::shrink;
 use dfs_sim::{Kind, Log, Outcome, Schedule, run};
 
 use progress::Progress;
-
-const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--from S] [--seed S [--keep PLACES]] [--cores N] [--resume FILE] [--planted known|all|NAME]
-  --seeds N       how many seeds (2000)
-  --from S        the first one (1)
-  --seed S        only this one, with its last events
-  --keep PLACES   of its schedule only these steps, as a failure prints them
-  --cores N       threads (all cores)
-  --resume FILE   notes how far it got after every 1,000 seeds, and goes on from there; prints its table at the end
-  --planted ...   plants each known bug, or the one so named, and runs seeds until it is found;
-                  known: only the seeds of tests/sim/planted.txt";
 
 /// Failed seeds (per thread) after which the run stops.
 const FAILURES: usize = 5;
@@ -31,41 +22,35 @@ const FAILURES: usize = 5;
 #[cfg(feature = "planted")]
 const PLANTED_SEEDS: u64 = 10_000;
 
-#[derive(Debug, Default)]
+/// Simulates clusters in virtual time
+#[derive(Debug, Parser)]
+#[command(bin_name = "cargo xtask sim", args_override_self = true)]
 struct Options {
-    seeds: Option<u64>,
-    from: Option<u64>,
+    /// Number of seeds
+    #[arg(long, default_value_t = 2_000)]
+    seeds: u64,
+    /// The first seed
+    #[arg(long, default_value_t = 1)]
+    from: u64,
+    /// Run only this seed, and print its last events
+    #[arg(long)]
     seed: Option<u64>,
+    /// Keep only these steps of its schedule, as a failure prints them
+    #[arg(long, value_delimiter = ',', value_name = "PLACES", action = ArgAction::Set)]
     keep: Option<Vec<usize>>,
+    /// Plant bugs, and run seeds until each is found; known: only those in tests/sim/planted.txt
+    #[arg(long, value_name = "known|all|NAME")]
     planted: Option<String>,
+    /// Number of threads (default: one for each core)
+    #[arg(long)]
     cores: Option<usize>,
+    /// Record the progress in this file after every 1,000 seeds, and continue from there
+    #[arg(long, value_name = "FILE")]
     resume: Option<PathBuf>,
 }
 
-fn options() -> Option<Options> {
-    let mut options = Options::default();
-    let mut arguments = std::env::args().skip(1);
-    while let Some(argument) = arguments.next() {
-        let value = arguments.next()?;
-        match argument.as_str() {
-            "--seeds" => options.seeds = Some(value.parse().ok()?),
-            "--from" => options.from = Some(value.parse().ok()?),
-            "--seed" => options.seed = Some(value.parse().ok()?),
-            "--keep" => options.keep = Some(value.split(',').map(str::parse).collect::<Result<_, _>>().ok()?),
-            "--cores" => options.cores = Some(value.parse().ok()?),
-            "--resume" => options.resume = Some(value.into()),
-            "--planted" => options.planted = Some(value),
-            _ => return None,
-        }
-    }
-    Some(options)
-}
-
 fn main() -> ExitCode {
-    let Some(options) = options() else {
-        eprintln!("{USAGE}");
-        return ExitCode::from(2);
-    };
+    let options = Options::parse();
     // A panic is reported as a violation, so its own message is suppressed.
     std::panic::set_hook(Box::new(|_| {}));
     if let Some(name) = &options.planted {
@@ -74,7 +59,7 @@ fn main() -> ExitCode {
     if let Some(seed) = options.seed {
         return one(seed, options.keep.as_deref());
     }
-    let (from, seeds) = (options.from.unwrap_or(1), options.seeds.unwrap_or(2_000));
+    let (from, seeds) = (options.from, options.seeds);
     let cores = options
         .cores
         .unwrap_or_else(|| std::thread::available_parallelism().map_or(2, std::num::NonZero::get));

@@ -4,26 +4,59 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::{ArgAction, Parser, ValueEnum};
 use dfs_tests::faults::load::{Plan, serve};
 use dfs_tests::faults::overwrites::hand;
 use dfs_tests::faults::{Kind, Options, power, run};
 use dfs_tests::interrupt;
 
-const USAGE: &str =
-    "usage: faults [power] [--seed S] [--seeds N] [--seconds T] [--kinds kill,cut,...] [--keep DIR] [--quiet]
-  --seed S     first seed (default 1)
-  --seeds N    number of seeds, run one after the other (default 1)
-  --seconds T  how long faults are injected for each seed (default 60); healing and checks take more time
-  --kinds      kinds of faults (default: all)
-  --keep DIR   where logs and histories of failed runs go (default target/faults)
-power: injects only power cuts, until N servers have lost power (--cuts N, default 200), after N cuts (--events N;
-servers that lose power together count once), or after --seconds (default 3600). --kinds power cuts one or two servers
-at a time; --kinds power-all cuts all servers every other time. --go-on continues, and counts, when acknowledged data is
-missing. If all servers may lose power, the load also overwrites files, and processes other than the writer call fsync.
-DFS_BINARY=PATH in the environment selects another dfs than the one just built.
-Needs root, nftables, strace, iproute2, e2fsprogs and xfsprogs.";
+/// Injects faults into real processes, from seeds
+///
+/// Needs root, nftables, strace, iproute2, e2fsprogs and xfsprogs. DFS_BINARY=PATH in the
+/// environment selects another dfs than the one just built.
+#[derive(Parser)]
+#[command(args_override_self = true)]
+struct Arguments {
+    mode: Option<Mode>,
+    /// The first seed
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Number of seeds, run one after the other
+    #[arg(long, default_value_t = 1)]
+    seeds: u64,
+    /// How long faults are injected for each seed (default: 60; power: 3600)
+    #[arg(long)]
+    seconds: Option<u64>,
+    /// Kinds of faults, such as kill,cut (default: all)
+    #[arg(long, value_delimiter = ',', value_parser = Kind::parse, action = ArgAction::Set)]
+    kinds: Option<Vec<Kind>>,
+    /// Where logs and histories of failed runs go
+    #[arg(long, default_value = "target/faults")]
+    keep: PathBuf,
+    /// Print nothing while a seed runs
+    #[arg(long)]
+    quiet: bool,
+    /// power: end when this many servers have lost power (default without --events: 200)
+    #[arg(long)]
+    cuts: Option<u64>,
+    /// power: end after this many cuts; servers that lose power together count once
+    #[arg(long)]
+    events: Option<u64>,
+    /// power: continue, and count, when acknowledged data is missing
+    #[arg(long)]
+    go_on: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Mode {
+    /// Only power cuts: of one or two servers with --kinds power, and of all servers every other
+    /// time with --kinds power-all. If all may lose power, the load also overwrites files, and
+    /// processes other than the writer call fsync
+    Power,
+}
 
 fn main() -> ExitCode {
+    // The harness starts this program again for its load.
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.first().is_some_and(|first| first == "load") {
         let Some(plan) = Plan::parse(&arguments[1..]) else {
@@ -39,27 +72,23 @@ fn main() -> ExitCode {
         hand::serve(&path, shape);
         return ExitCode::SUCCESS;
     }
-    if arguments
-        .iter()
-        .any(|argument| argument == "--help" || argument == "-h")
-    {
-        println!("{USAGE}");
-        return ExitCode::SUCCESS;
-    }
+    let arguments = Arguments::parse();
     interrupt::watch();
-    let only_power = arguments.first().is_some_and(|first| first == "power");
-    let (mut options, seeds, limits) = match parse(arguments.into_iter().skip(usize::from(only_power)), only_power) {
-        Ok(parsed) => parsed,
-        Err(why) => {
-            eprintln!("{why}\n{USAGE}");
-            return ExitCode::from(2);
-        }
+    let only_power = arguments.mode == Some(Mode::Power);
+    let mut options = Options {
+        seed: arguments.seed,
+        seconds: arguments.seconds.unwrap_or(if only_power { 3600 } else { 60 }),
+        kinds: arguments.kinds.unwrap_or_else(|| Kind::ALL.to_vec()),
+        keep: arguments.keep,
+        loud: !arguments.quiet,
     };
     if only_power {
         let report = power::run(&power::Options {
             seed: options.seed,
-            cuts: limits.cuts,
-            events: limits.events,
+            cuts: arguments
+                .cuts
+                .unwrap_or(if arguments.events.is_some() { u64::MAX } else { 200 }),
+            events: arguments.events.unwrap_or(u64::MAX),
             seconds: options.seconds,
             keep: options.keep,
             victims: match options.kinds.as_slice() {
@@ -67,7 +96,11 @@ fn main() -> ExitCode {
                 [Kind::Power] => power::Victims::OneOrTwo,
                 _ => power::Victims::Any,
             },
-            after_loss: limits.after_loss,
+            after_loss: if arguments.go_on {
+                power::AfterLoss::GoOn
+            } else {
+                power::AfterLoss::Stop
+            },
         });
         println!("{report}");
         return if report.failures.is_empty() {
@@ -77,7 +110,7 @@ fn main() -> ExitCode {
         };
     }
     let mut failed = Vec::new();
-    for seed in options.seed..options.seed.saturating_add(seeds) {
+    for seed in options.seed..options.seed.saturating_add(arguments.seeds) {
         options.seed = seed;
         let report = run::run(&options);
         for line in &report.schedule {
@@ -93,46 +126,4 @@ fn main() -> ExitCode {
     }
     eprintln!("failed seeds: {failed:?}");
     ExitCode::FAILURE
-}
-
-/// When a run of power cuts ends.
-struct Limits {
-    cuts: u64,
-    events: u64,
-    after_loss: power::AfterLoss,
-}
-
-fn parse(arguments: impl Iterator<Item = String>, only_power: bool) -> Result<(Options, u64, Limits), String> {
-    let mut options = Options {
-        seed: 1,
-        seconds: if only_power { 3600 } else { 60 },
-        kinds: Kind::ALL.to_vec(),
-        keep: PathBuf::from("target/faults"),
-        loud: true,
-    };
-    let mut seeds = 1;
-    let (mut cuts, mut events, mut after_loss) = (None, None, power::AfterLoss::Stop);
-    let mut arguments = arguments;
-    while let Some(name) = arguments.next() {
-        let mut value = || arguments.next().ok_or_else(|| format!("{name} needs a value"));
-        let number = |text: String| text.parse::<u64>().map_err(|e| format!("{text:?}: {e}"));
-        match name.as_str() {
-            "--seed" => options.seed = number(value()?)?,
-            "--seeds" => seeds = number(value()?)?,
-            "--seconds" => options.seconds = number(value()?)?,
-            "--kinds" => options.kinds = value()?.split(',').map(Kind::parse).collect::<Result<_, _>>()?,
-            "--keep" => options.keep = PathBuf::from(value()?),
-            "--cuts" => cuts = Some(number(value()?)?),
-            "--events" => events = Some(number(value()?)?),
-            "--go-on" => after_loss = power::AfterLoss::GoOn,
-            "--quiet" => options.loud = false,
-            _ => return Err(format!("{name} is not known")),
-        }
-    }
-    let limits = Limits {
-        cuts: cuts.unwrap_or(if events.is_some() { u64::MAX } else { 200 }),
-        events: events.unwrap_or(u64::MAX),
-        after_loss,
-    };
-    Ok((options, seeds, limits))
 }

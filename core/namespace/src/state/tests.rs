@@ -4,6 +4,7 @@ mod access;
 mod audit;
 mod conflicts;
 mod data_ids;
+mod decoders;
 mod health;
 mod holds;
 mod locks;
