@@ -63,7 +63,6 @@ fn commands_and_rows_of_metadata_servers() {
     encoded::<dfs_common::HealthEvent>();
     encoded::<dfs_common::RoutingTable>();
     encoded::<dfs_common::Token>();
-    encoded::<dfs_common::User>();
     encoded::<dfs_common::VolumeUsage>();
 }
 
