@@ -18,11 +18,10 @@ use bytes::Bytes;
 use dfs_common::chain::ChainInfo;
 use dfs_common::config::ClusterConfig;
 use dfs_common::conflict::ConflictEntry;
+use dfs_common::units::DATA_OWNERS_MAX;
 use dfs_common::wire::Lane;
 use dfs_common::wire::lease::LeaseKind;
-use dfs_common::wire::meta::{
-    ClusterStatus, DATA_OWNERS_MAX, MetaDamage, MetaRequest, MetaResponse, NodeAction, SessionStatus,
-};
+use dfs_common::wire::meta::{ClusterStatus, MetaDamage, MetaRequest, MetaResponse, NodeAction, SessionStatus};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, READS_MAX};
 use dfs_common::wire::storage::{ChunkSummary, NodeStatus, ScrubReport, StorageRequest, StorageResponse};
 use dfs_common::{

@@ -24,6 +24,9 @@ pub const MAX_PAYLOAD_SIZE_BYTES: usize = 4 << 20;
 /// Largest bincode header of one message (a directory page, a routing table).
 pub const MAX_HEADER_SIZE_BYTES: usize = 1 << 20;
 
+/// Most data ids whose inodes one request asks for.
+pub const DATA_OWNERS_MAX: usize = 1_024;
+
 /// `NAME_MAX` of Linux.
 pub const NAME_MAX_BYTES: usize = 255;
 

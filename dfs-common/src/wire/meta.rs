@@ -227,12 +227,9 @@ pub enum MetaRequest {
     },
     Audit(AuditRequest),
     Health(HealthRequest),
-    /// Which inode points to each of these data ids, at most [`DATA_OWNERS_MAX`].
+    /// Which inode points to each of these data ids, at most [`crate::units::DATA_OWNERS_MAX`].
     DataOwners(Vec<DataId>),
 }
-
-/// Most data ids in one [`MetaRequest::DataOwners`].
-pub const DATA_OWNERS_MAX: usize = 1_024;
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
 /// of the last of them. Later starts have higher numbers.

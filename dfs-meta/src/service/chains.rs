@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::conflict::{ConflictId, Divergence};
-use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_CHUNK_SIZE_BYTES};
-use dfs_common::wire::meta::{DATA_OWNERS_MAX, MetaResponse, NodeAction};
+use dfs_common::units::{BLOCK_SIZE_BYTES, DATA_OWNERS_MAX, MAX_CHUNK_SIZE_BYTES};
+use dfs_common::wire::meta::{MetaResponse, NodeAction};
 use dfs_common::{
     ChainId, ChunkId, DataId, Epoch, Level, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId, StorageId,
     layout,
