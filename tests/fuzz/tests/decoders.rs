@@ -235,3 +235,23 @@ fn sealed_blocks() {
         assert_eq!(opened.is_ok(), bytes == samples[0]);
     });
 }
+
+/// The sample is made by hand, because random text is no valid name.
+#[test]
+fn users() {
+    let user = dfs_common::User {
+        name: "alice".parse().unwrap(),
+        roles: ["engineer".parse().unwrap()].into(),
+        uid: 1_000,
+        gid: 100,
+        groups: vec![4, 27],
+        disabled: false,
+    };
+    let samples = [codec::encode(&user).unwrap()];
+    decoder(
+        &samples,
+        MESSAGE_MEMORY_BYTES,
+        no_checksums,
+        codec::decode::<dfs_common::User>,
+    );
+}
