@@ -231,6 +231,7 @@ mod tests {
                 capacity_bytes: None,
                 scrub_mib_per_s: None,
                 snapshot_every: None,
+                pacing: None,
             }),
             meta: vec![MetaServer {
                 id: 1,

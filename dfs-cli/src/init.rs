@@ -138,6 +138,7 @@ fn node_file(
         capacity_bytes: None,
         scrub_mib_per_s: None,
         snapshot_every: None,
+        pacing: None,
     };
     ClusterConfig {
         cluster: cluster.to_string(),

@@ -84,6 +84,19 @@ pub struct NodeSection {
     /// number makes starts faster and writes more to the disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_every: Option<u64>,
+    /// Default: on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pacing: Option<Pacing>,
+}
+
+/// Whether a busy server delays heavy clients, so that light ones get quick answers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Pacing {
+    #[default]
+    On,
+    /// For clusters where only the total throughput matters.
+    Off,
 }
 
 impl ClusterConfig {
@@ -91,6 +104,11 @@ impl ClusterConfig {
     /// `InvalidArgument` when the id is malformed.
     pub fn cluster_id(&self) -> crate::Result<ClusterId> {
         self.cluster.parse()
+    }
+
+    #[must_use]
+    pub fn pacing(&self) -> Pacing {
+        self.node.as_ref().and_then(|node| node.pacing).unwrap_or_default()
     }
 
     /// The metadata servers with their ids.

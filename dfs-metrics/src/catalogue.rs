@@ -173,6 +173,8 @@ singles! {
         SentBytes = "dfs_network_sent", Bytes, Counter, ALL, "Bytes of QUIC packets sent.";
         RefusedConnections = "dfs_connections_refused", None, Counter, SERVERS,
             "Connections refused because of a wrong certificate, cluster or version, or because there were too many.";
+        PacingPauses = "dfs_pacing_pauses", None, Counter, SERVERS,
+            "Pauses that heavy clients had to make, because the server was busy and light clients used it.";
         ReadBytes = "dfs_mount_read", Bytes, Counter, MOUNTS, "Bytes read by programs and not found in the kernel's memory.";
         WrittenBytes = "dfs_mount_written", Bytes, Counter, MOUNTS, "Bytes written by programs.";
         CacheHits = "dfs_mount_cache_hits", None, Counter, MOUNTS,

@@ -7,6 +7,8 @@
 //! ```
 //! Little-endian. Lengths are checked before anything is allocated.
 
+use std::time::Duration;
+
 use bytes::{Bytes, BytesMut};
 use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::{Trace, TraceId};
@@ -64,6 +66,11 @@ impl Prefix {
             header,
             payload,
         })
+    }
+
+    /// The time that the caller allows for a request.
+    pub(crate) fn deadline(&self) -> Duration {
+        Duration::from_millis(u64::from(self.word))
     }
 
     /// Memory that the frame will take, in bytes.

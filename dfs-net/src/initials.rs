@@ -92,37 +92,53 @@ impl Admission {
     }
 }
 
-/// Whether this is an Initial packet without a token. With a token, the sender has proved that it
-/// receives packets at its address.
-fn is_unproven_initial(packet: &[u8]) -> bool {
+/// What the sender of a packet wants to begin a connection with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Opening {
+    /// An Initial packet without a token, or any packet of an unknown version of QUIC.
+    Bare,
+    /// An Initial packet with a token, which may be forged.
+    WithToken,
+}
+
+/// `None` for a packet of an existing connection.
+fn opening(packet: &[u8]) -> Option<Opening> {
     // Form and type | version 4 | length and destination id | length and source id | token length.
     let token_length = || {
         let destination = usize::from(*packet.get(5)?);
         let source = usize::from(*packet.get(6 + destination)?);
         packet.get(7 + destination + source)
     };
-    packet.first().is_some_and(|first| first & 0b1011_0000 == 0b1000_0000) && token_length() == Some(&0)
+    match packet {
+        [] | [..0x80, ..] => None,
+        [first, 0, 0, 0, 1, ..] if first & 0b0011_0000 != 0 => None,
+        [_, 0, 0, 0, 1, ..] if token_length().is_some_and(|&length| length != 0) => Some(Opening::WithToken),
+        _ => Some(Opening::Bare),
+    }
 }
 
 /// A socket that drops most of a flood of Initial packets.
 pub(crate) struct Sieved {
     socket: Arc<dyn AsyncUdpSocket>,
-    admission: Mutex<Admission>,
+    /// One for each kind of [`Opening`], so that a flood of bare packets does not keep out callers
+    /// that return with their token.
+    admissions: Mutex<[Admission; 2]>,
 }
 
 impl Sieved {
     pub(crate) fn new(socket: Arc<dyn AsyncUdpSocket>) -> Self {
         Self {
             socket,
-            admission: Mutex::new(Admission::new(Instant::now())),
+            admissions: Mutex::new(std::array::from_fn(|_| Admission::new(Instant::now()))),
         }
     }
 
     /// Remembers that a peer with a certificate of the cluster has this address.
     pub(crate) fn met(&self, address: IpAddr) {
-        let mut admission = self.admission.lock();
-        let window = admission.window_began;
-        admission.met.get_or_insert(address, || (window, 0));
+        for admission in &mut *self.admissions.lock() {
+            let window = admission.window_began;
+            admission.met.get_or_insert(address, || (window, 0));
+        }
     }
 }
 
@@ -153,12 +169,12 @@ impl AsyncUdpSocket for Sieved {
         let bytes: usize = received.iter().take(count).map(|meta| meta.len).sum();
         Count::ReceivedBytes.add(bytes as u64);
         for (buffer, meta) in buffers.iter().zip(received.iter_mut()).take(count) {
-            if !is_unproven_initial(&buffer[..meta.len]) {
+            let Some(opening) = opening(&buffer[..meta.len]) else {
                 continue;
-            }
+            };
             // The kernel may combine several packets of one sender in one buffer.
             let packets = meta.len.div_ceil(meta.stride.max(1));
-            if !self.admission.lock().admits(meta.addr.ip(), packets, Instant::now()) {
+            if !self.admissions.lock()[opening as usize].admits(meta.addr.ip(), packets, Instant::now()) {
                 meta.len = 0;
             }
         }
@@ -232,14 +248,15 @@ mod tests {
     }
 
     #[test]
-    fn only_initial_packets_without_a_token_are_told_apart() {
+    fn neither_a_token_nor_another_version_avoids_the_limits() {
         let initial = |first: u8, token: u8| [&[first, 0, 0, 0, 1, 2, 8, 8, 1, 9, token][..], &[0; 40]].concat();
-        assert!(is_unproven_initial(&initial(0xc3, 0)));
-        assert!(!is_unproven_initial(&initial(0xc3, 5)), "it has a token");
-        assert!(!is_unproven_initial(&initial(0xe3, 0)), "a Handshake packet");
-        assert!(!is_unproven_initial(&initial(0x43, 0)), "a packet of a connection");
-        for length in 0..11 {
-            assert!(!is_unproven_initial(&initial(0xc3, 0)[..length]));
+        assert_eq!(opening(&initial(0xc3, 0)), Some(Opening::Bare));
+        assert_eq!(opening(&initial(0xc3, 5)), Some(Opening::WithToken));
+        assert_eq!(opening(&[0xe3, 9, 9, 9, 9, 0, 0]), Some(Opening::Bare));
+        assert_eq!(opening(&initial(0xe3, 0)), None, "a Handshake packet");
+        assert_eq!(opening(&initial(0x43, 0)), None, "a packet of a connection");
+        for length in 1..11 {
+            assert_eq!(opening(&initial(0xc3, 5)[..length]), Some(Opening::Bare));
         }
     }
 }

@@ -2,13 +2,15 @@
 //! one task per request.
 
 use std::future::Future;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use dfs_common::config::Pacing;
 use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::wire::{Hello, Lane};
-use dfs_common::{Error, ErrorCode, Reason, Role, codec};
+use dfs_common::{Error, ErrorCode, Reason, Role, Trace, codec};
 use dfs_crypto::{PeerIdentity, identity_of};
 use dfs_metrics::Count;
 use dfs_tasks::trace;
@@ -21,9 +23,10 @@ use tracing::{debug, warn};
 
 use crate::boxed::BoxFuture;
 use crate::connect::{HELLO_MAX_BYTES, REFUSED, peer_certificate, refusal};
-use crate::frame::{self, FrameError};
+use crate::frame::{self, FrameError, Prefix};
 use crate::local::Local;
-use crate::shares::{Of, Share, Shares, Weight};
+use crate::pacing::{Class, REQUEST_COST, transfer_cost};
+use crate::shares::{Held, Of, Share, Shares, Weight};
 use crate::transport::SERVER_WINDOW_BYTES;
 
 /// Most handshakes in progress. Further ones are ignored, and the callers retry on their own.
@@ -73,6 +76,12 @@ pub struct Outgoing {
     pub payload: Vec<Bytes>,
 }
 
+impl Outgoing {
+    fn payload_bytes(&self) -> usize {
+        self.payload.iter().map(Bytes::len).sum()
+    }
+}
+
 /// The requests that a process serves. The future is dropped when the caller gives up or its
 /// deadline expires.
 pub trait Service: Send + Sync + 'static {
@@ -87,12 +96,17 @@ pub trait Service: Send + Sync + 'static {
         }
     }
 
+    /// Whether heavy clients are delayed for the sake of light ones.
+    fn pacing(&self) -> Pacing {
+        Pacing::On
+    }
+
     fn call(&self, request: Incoming<Self::Request>) -> impl Future<Output = Result<Outgoing, Error>> + Send;
 }
 
 pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shutdown: CancellationToken) {
     let handshakes = Arc::new(Semaphore::new(HANDSHAKES_MAX));
-    let shares = Arc::new(Shares::new());
+    let shares = Arc::new(Shares::new(service.pacing()));
     endpoint.accept_connections();
     loop {
         let incoming = tokio::select! {
@@ -251,49 +265,89 @@ fn establish(
     })
 }
 
+/// A request whose payload has not been read yet.
+struct Head<'a, R> {
+    prefix: Prefix,
+    trace: Trace,
+    request: R,
+    weight: Weight,
+    memory: Held<'a>,
+}
+
+/// Reads a request up to its payload. `Err(None)`: the caller has abandoned it or is too slow.
+async fn read_head<'a, S: Service>(
+    recv: &mut RecvStream,
+    peer: PeerIdentity,
+    share: &'a Share,
+) -> Result<Head<'a, S::Request>, Option<Error>> {
+    let refuse = |error| match error {
+        FrameError::TooBig { .. } | FrameError::Capability(_) => {
+            warn!(peer = %peer.name, "refused a request: {error}");
+            Some(Error::from(Refusal::Frame(error)))
+        }
+        _ => None,
+    };
+    let start = async { Ok((frame::read_prefix(recv).await?, frame::read_origin(recv).await?)) };
+    let (prefix, trace) = timeout(TRANSFER_TIMEOUT, start).await.or(Err(None))?.map_err(refuse)?;
+    let memory = share.take(Of::Memory, prefix.size_bytes() / 1024 + REQUEST_KIB_MIN);
+    let memory = timeout(prefix.deadline(), memory).await.ok().flatten();
+    let memory = memory.ok_or_else(|| Error::from(Refusal::Late(prefix.deadline())))?;
+    let header = timeout(TRANSFER_TIMEOUT, frame::read_header(recv, prefix)).await;
+    let request = codec::decode(&header.or(Err(None))?.map_err(refuse)?)?;
+    let weight = S::weight(&request);
+    if prefix.payload > weight.payload_bytes {
+        let (bytes, limit) = (prefix.payload, weight.payload_bytes);
+        return Err(Some(Refusal::Payload { bytes, limit }.into()));
+    }
+    Ok(Head {
+        prefix,
+        trace,
+        request,
+        weight,
+        memory,
+    })
+}
+
 async fn request<S: Service>(
     service: &S,
     Caller { peer, lane, protocol }: Caller,
     (mut send, mut recv): (SendStream, RecvStream),
     share: &Share,
 ) {
-    let Ok(prefix) = timeout(TRANSFER_TIMEOUT, frame::read_prefix(&mut recv)).await else {
-        return;
-    };
-    let prefix = match prefix {
-        Ok(prefix) => prefix,
-        Err(error @ FrameError::TooBig { .. }) => return refuse(&mut send, peer, error).await,
-        Err(_) => return,
-    };
-    let trace = match timeout(TRANSFER_TIMEOUT, frame::read_origin(&mut recv)).await {
-        Ok(Ok(trace)) => trace,
-        Ok(Err(error @ FrameError::Capability(_))) => return refuse(&mut send, peer, error).await,
-        Ok(Err(_)) | Err(_) => return,
+    // Malformed and abandoned requests wait for their turn too. Otherwise a client could send any
+    // number of them (the "rapid reset" of CVE-2023-44487).
+    let Head {
+        prefix,
+        trace,
+        request,
+        weight,
+        memory,
+    } = match read_head::<S>(&mut recv, peer, share).await {
+        Ok(head) => head,
+        Err(refusal) => {
+            let unread_bytes = if refusal.is_some() { MAX_PAYLOAD_SIZE_BYTES } else { 0 };
+            share
+                .queues
+                .admit(Class::Bulk, None, REQUEST_COST + transfer_cost(unread_bytes))
+                .await;
+            if let Some(refusal) = refusal {
+                answer(&mut send, Err(refusal)).await;
+            }
+            return;
+        }
     };
     let begun = Instant::now();
+    let cost = REQUEST_COST + transfer_cost(prefix.size_bytes()) + weight.indirect_cost;
+    share.queues.admit(weight.class, weight.session, cost).await;
+    let deadline = prefix.deadline().saturating_sub(begun.elapsed());
     let given_up = send.stopped();
     let work = async {
-        let memory = share
-            .take(Of::Memory, prefix.size_bytes() / 1024 + REQUEST_KIB_MIN)
-            .await?;
-        let header = timeout(TRANSFER_TIMEOUT, frame::read_header(&mut recv, prefix)).await;
-        let request: S::Request = match codec::decode(&header.ok()?.ok()?) {
-            Ok(request) => request,
-            Err(error) => return Some((Err(error), None)),
-        };
-        let weight = S::weight(&request);
-        if prefix.payload > weight.payload_bytes {
-            // Refuse the request without reading its payload.
-            let (bytes, limit) = (prefix.payload, weight.payload_bytes);
-            return Some((Err(Refusal::Payload { bytes, limit }.into()), None));
-        }
         let payload = timeout(TRANSFER_TIMEOUT, frame::read_payload(&mut recv, prefix)).await;
         let payload = payload.ok()?.ok()?;
         let place = share
             .take(if weight.waits { Of::Waits } else { Of::Requests }, 1)
             .await?;
         let room = share.take(Of::Answers, weight.answer_bytes / 1024 + 1).await?;
-        let deadline = Duration::from_millis(u64::from(prefix.word));
         let incoming = Incoming {
             peer,
             lane,
@@ -302,17 +356,26 @@ async fn request<S: Service>(
             payload,
             deadline,
         };
-        let result = timeout(deadline, service.call(incoming)).await;
-        let late = |_| Err(Refusal::Late(deadline).into());
+        let call = pin!(service.call(incoming));
+        let result = timeout(deadline, share.queues.measure(weight.class, call)).await;
+        let late = |_| Err(Refusal::Late(prefix.deadline()).into());
         debug!(peer = %peer.name, took_us = begun.elapsed().as_micros(), "answered a request");
-        Some((result.unwrap_or_else(late), Some((memory, place, room))))
+        Some((result.unwrap_or_else(late), (memory, place, room)))
     };
     let done = tokio::select! {
-        done = trace::serve(trace, work) => done,
+        // A request that was abandoned while it waited must not begin.
+        biased;
         _ = given_up => None,
+        done = trace::serve(trace, work) => done,
     };
     // The resources are released when the response has been sent.
     if let Some((result, _held)) = done {
+        if let Ok(outgoing) = &result {
+            share.queues.charge(
+                weight.class,
+                transfer_cost(outgoing.header.len() + outgoing.payload_bytes()),
+            );
+        }
         answer(&mut send, result).await;
     }
 }
@@ -340,18 +403,12 @@ impl Reason for Refusal {
     }
 }
 
-/// Refuses a request that is too large to be read.
-async fn refuse(send: &mut SendStream, peer: PeerIdentity, error: FrameError) {
-    warn!(peer = %peer.name, "refused a request: {error}");
-    answer(send, Err(Refusal::Frame(error).into())).await;
-}
-
 async fn answer(send: &mut SendStream, result: Result<Outgoing, Error>) {
     let (status, outgoing) = match result {
         Ok(outgoing) => (0, outgoing),
         Err(error) => (1, error_response(&error)),
     };
-    let payload_size: usize = outgoing.payload.iter().map(Bytes::len).sum();
+    let payload_size = outgoing.payload_bytes();
     let (status, outgoing) = if outgoing.header.len() > MAX_HEADER_SIZE_BYTES || payload_size > MAX_PAYLOAD_SIZE_BYTES {
         (
             1,

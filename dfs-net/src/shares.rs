@@ -12,10 +12,14 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use dfs_common::{NodeName, Role, UserId};
+use dfs_common::config::Pacing;
+use dfs_common::{NodeName, Role, SessionId, UserId};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::pacing::{Class, Pacer, PeerKey, Queues};
 
 /// When more peers than this are remembered, those that are gone are removed.
 const PEERS_KEPT: usize = 1_024;
@@ -33,6 +37,12 @@ pub struct Weight {
     pub answer_bytes: usize,
     /// The request waits for an event and uses no resources in the meantime.
     pub waits: bool,
+    pub class: Class,
+    /// The session for which it reads or writes, if servers pass such work on to each other.
+    pub session: Option<SessionId>,
+    /// Estimated processor time that the request takes outside its own task: on other threads and
+    /// at other servers. The server itself accounts for the task and for the bytes.
+    pub indirect_cost: Duration,
 }
 
 /// A limited resource.
@@ -86,6 +96,7 @@ pub(crate) struct Share {
     own: Bounds,
     /// The total for all clients, if this peer is a client.
     all: Option<Arc<Bounds>>,
+    pub(crate) queues: Queues,
 }
 
 /// Resources in use. Dropping this value releases them.
@@ -121,14 +132,16 @@ impl Share {
 /// The shares of all peers of one process.
 pub(crate) struct Shares {
     clients: Arc<Bounds>,
-    peers: Mutex<HashMap<(NodeName, IpAddr), Weak<Share>>>,
+    peers: Mutex<HashMap<PeerKey, Weak<Share>>>,
+    pacer: Arc<Pacer>,
 }
 
 impl Shares {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(pacing: Pacing) -> Self {
         Self {
             clients: Arc::new(Bounds::new(Of::of_all_clients)),
             peers: Mutex::default(),
+            pacer: Arc::new(Pacer::new(pacing)),
         }
     }
 
@@ -147,14 +160,17 @@ impl Shares {
         if peers.len() >= PEERS_KEPT {
             peers.retain(|_, share| share.strong_count() > 0);
         }
+        let queues = Queues::new(Arc::clone(&self.pacer), (name, address));
         let share = Arc::new(match name.role {
             Role::Client => Share {
                 own: Bounds::new(|of| of.of_all_clients() / CLIENT_DIVISOR),
                 all: Some(Arc::clone(&self.clients)),
+                queues,
             },
             Role::Meta | Role::Storage | Role::Admin => Share {
                 own: Bounds::new(|of| 2 * of.of_all_clients()),
                 all: None,
+                queues,
             },
         });
         peers.insert((name, address), Arc::downgrade(&share));
@@ -164,8 +180,6 @@ impl Shares {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tokio::time::timeout;
 
     use super::*;
@@ -174,7 +188,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_takes_all_he_can_leaves_room_for_others() {
-        let shares = Shares::new();
+        let shares = Shares::new(Pacing::On);
         let greedy = shares.of(NodeName::new(Role::Client, 1), HERE);
         let mut held = Vec::new();
         while let Ok(more) = timeout(Duration::from_millis(20), greedy.take(Of::Memory, 4 << 10)).await {
@@ -194,7 +208,7 @@ mod tests {
 
     #[tokio::test]
     async fn clients_together_leave_the_servers_theirs() {
-        let shares = Shares::new();
+        let shares = Shares::new(Pacing::On);
         let clients: Vec<_> = (0..8)
             .map(|number| shares.of(NodeName::new(Role::Client, number), HERE))
             .collect();

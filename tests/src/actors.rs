@@ -14,7 +14,7 @@ use rustix::fs::OFlags;
 /// Opens a file with `O_DIRECT`. `fadvise` is no alternative: it may wait until the kernel has run
 /// work on every processor (`lru_add_drain_all`), which took 3.9 s on a machine short of
 /// processors.
-fn past_the_cache(path: &Path) -> io::Result<File> {
+pub(crate) fn past_the_cache(path: &Path) -> io::Result<File> {
     let direct = OFlags::DIRECT.bits().cast_signed();
     OpenOptions::new().read(true).custom_flags(direct).open(path)
 }

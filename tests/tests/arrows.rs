@@ -152,6 +152,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "bytes",
     "lru",
     "parking_lot",
+    "rustc-hash",
     "serde",
     "sha2",
     "thiserror",

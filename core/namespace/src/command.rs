@@ -225,4 +225,7 @@ pub enum Outcome {
     TokenIssued(Result<(Token, User), Error>),
     Allowed(Result<u64, Error>),
     UserAdded(Result<UserId, Error>),
+    /// The command has done a part of its list, and lets other commands run. When it is proposed
+    /// again, it skips that part.
+    Paused,
 }

@@ -226,6 +226,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
     let (serving, service, until) = (
         base.endpoint.clone(),
         Arc::new(Requests {
+            pacing: options.config.pacing(),
             shared: Arc::clone(&shared),
         }),
         stop.clone(),

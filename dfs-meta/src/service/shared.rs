@@ -332,8 +332,15 @@ impl Shared {
             time: self.clock.command_time(),
             kind: asker::signed(kind),
         };
-        let outcome = self.consensus.propose(codec::encode(&command)?, deadline).await?;
-        codec::decode(&outcome)
+        let until = tokio::time::Instant::now() + deadline;
+        let mut left = deadline;
+        loop {
+            let outcome = codec::decode(&self.consensus.propose(codec::encode(&command)?, left).await?)?;
+            if !matches!(outcome, Outcome::Paused) {
+                return Ok(outcome);
+            }
+            left = until.duration_since(tokio::time::Instant::now());
+        }
     }
 
     /// Proposes an administrator's command, which is done or refused with a reason.

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use dfs_common::config::Pacing;
 use dfs_common::wire::Lane;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Incarnation, MetaId, Result, RoutingTable, StorageId, Whereabouts, codec};
 use dfs_metrics::METADATA;
-use dfs_net::{Endpoint, Incoming, NetError, Outgoing, Service, Weight};
+use dfs_net::{Class, Endpoint, Incoming, NetError, Outgoing, Service, Weight};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::error;
@@ -27,10 +28,17 @@ use dfs_consensus::Transport;
 /// Typical size of a directory page with names and attributes.
 const PAGE_BYTES: usize = 256 << 10;
 
+/// Estimated processor time for reading such a page.
+const PAGE_COST: Duration = Duration::from_micros(100);
+
+/// Estimated processor time for logging and applying a change.
+const CHANGE_COST: Duration = Duration::from_micros(50);
+
 /// Answers requests and encodes the answers.
 #[derive(Debug)]
 pub(super) struct Requests {
     pub(super) shared: Arc<Shared>,
+    pub(super) pacing: Pacing,
 }
 
 impl Service for Requests {
@@ -48,7 +56,18 @@ impl Service for Requests {
             | MetaRequest::Audit(_) => 1,
             _ => 0,
         };
+        let (class, changes) = match request {
+            MetaRequest::Changes(changes) => (Class::Short, changes.len()),
+            MetaRequest::Change(_) | MetaRequest::Leased(LeasedRequest::Change(_)) | MetaRequest::Hold(_) => {
+                (Class::Short, 1)
+            }
+            MetaRequest::Read { .. } | MetaRequest::Leased(_) | MetaRequest::Consensus { .. } => (Class::Short, 0),
+            _ => (Class::Upkeep, 0),
+        };
         Weight {
+            class,
+            session: None,
+            indirect_cost: CHANGE_COST * changes as u32 + PAGE_COST * directories as u32,
             payload_bytes: 0,
             answer_bytes: directories.saturating_mul(PAGE_BYTES),
             waits: matches!(
@@ -59,6 +78,10 @@ impl Service for Requests {
                     | MetaRequest::Recalls(_)
             ),
         }
+    }
+
+    fn pacing(&self) -> Pacing {
+        self.pacing
     }
 
     fn call(&self, request: Incoming<MetaRequest>) -> impl Future<Output = Result<Outgoing>> + Send {

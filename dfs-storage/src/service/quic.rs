@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::config::Pacing;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{Mutation, StorageRequest, StorageResponse};
 use dfs_common::{Error, NodeName, Result, codec};
 use dfs_metrics::CHAIN;
-use dfs_net::{Endpoint, Incoming, Outgoing, Peer, Service, Weight};
+use dfs_net::{Class, Endpoint, Incoming, Outgoing, Peer, Service, Weight, transfer_cost};
 use parking_lot::Mutex;
 
 use super::network::{Answering, Transport};
@@ -21,6 +22,12 @@ use super::{handler, metrics};
 
 /// Size allowed for an answer that lists chunks or runs of blocks.
 const LIST_BYTES: usize = 256 << 10;
+
+/// Reads and writes above this size count as bulk data.
+const SHORT_MAX_BYTES: usize = 96 << 10;
+
+/// Estimated processor time for passing a write or a sync down its chain, apart from the bytes.
+const FORWARD_COST: Duration = Duration::from_micros(100);
 
 pub(crate) struct QuicTransport {
     endpoint: Endpoint,
@@ -95,6 +102,7 @@ impl Transport for QuicTransport {
 
 pub(crate) struct StorageService {
     pub(crate) node: Arc<Node>,
+    pub(crate) pacing: Pacing,
 }
 
 /// Upper bound of the payload that comes with a mutation.
@@ -125,11 +133,35 @@ impl Service for StorageService {
             StorageRequest::InstallChunk { .. } => MAX_PAYLOAD_SIZE_BYTES,
             _ => 0,
         };
+        let bytes = payload_bytes.max(answer_bytes).min(MAX_PAYLOAD_SIZE_BYTES);
+        let by_size = if bytes > SHORT_MAX_BYTES {
+            Class::Bulk
+        } else {
+            Class::Short
+        };
+        // Two more members receive what a client writes.
+        let forwarding = FORWARD_COST + transfer_cost(2 * bytes);
+        let (class, session, indirect_cost) = match request {
+            StorageRequest::Mutate(request) => (by_size, Some(request.id.session), forwarding),
+            StorageRequest::Sync { .. } => (by_size, None, forwarding),
+            StorageRequest::Read { session, .. } => (by_size, Some(*session), transfer_cost(bytes)),
+            StorageRequest::Forward(forward) if !forward.request.id.is_system() => {
+                (by_size, Some(forward.request.id.session), Duration::ZERO)
+            }
+            _ => (Class::Upkeep, None, Duration::ZERO),
+        };
         Weight {
+            class,
+            session,
+            indirect_cost,
             payload_bytes,
             answer_bytes,
             waits: false,
         }
+    }
+
+    fn pacing(&self) -> Pacing {
+        self.pacing
     }
 
     async fn call(&self, request: Incoming<StorageRequest>) -> Result<Outgoing> {

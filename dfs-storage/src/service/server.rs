@@ -95,6 +95,7 @@ impl StorageServer {
             running.tasks.spawn(capacity::run(Arc::clone(&running.node), data));
         }
         let service = Arc::new(StorageService {
+            pacing: options.config.pacing(),
             node: Arc::clone(&running.node),
         });
         let closing = CancellationToken::new();

@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 use super::{Stop, Target};
 
 /// Not the client whose mount is used meanwhile.
-const GREEDY: NodeName = NodeName::new(Role::Client, 66);
+pub(super) const GREEDY: NodeName = NodeName::new(Role::Client, 66);
 
 const DEADLINE: Duration = Duration::from_secs(30);
 

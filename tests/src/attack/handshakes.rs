@@ -67,7 +67,7 @@ pub(super) fn flood(target: &Target, rate: usize, stop: &Stop) -> anyhow::Result
                 // 3: degraded, but it has answered.
                 let answered = matches!(asked.code, Some(0 | 3));
                 slowest = slowest.max(if answered { asked.took } else { Duration::MAX });
-                thread::sleep(Duration::from_millis(100));
+                thread::sleep(Duration::from_secs(1));
             }
             slowest
         });

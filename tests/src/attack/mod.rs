@@ -4,9 +4,11 @@
 mod bystander;
 mod client;
 pub mod handshakes;
+mod mount;
 mod strangers;
 mod user;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -19,6 +21,8 @@ use clap::ValueEnum;
 use serde_json::Value;
 
 pub use self::bystander::{Bystander, Felt};
+use self::mount::SecondMount;
+use crate::faults::load::{Findings, Load, Plan, Promise};
 use crate::process::dfs;
 
 /// Who attacks, and how.
@@ -41,9 +45,27 @@ pub enum Attack {
     DeepTree,
     /// A user writes into a program through one mount while another mount makes it setuid.
     Setuid,
+    /// Another client's mount overwrites large files.
+    Writes,
+    /// Another client's mount reads large files.
+    Reads,
+    /// Another client's mount writes and removes small files.
+    Creates,
 }
 
 impl Attack {
+    /// All but the honest work of other mounts.
+    pub const HOSTILE: [Self; 8] = [
+        Self::Strangers,
+        Self::ForgedDeath,
+        Self::Handshakes,
+        Self::Waits,
+        Self::Lookups,
+        Self::Payloads,
+        Self::DeepTree,
+        Self::Setuid,
+    ];
+
     /// The size of the full attack: connections, packets a second, concurrent requests, or threads.
     #[must_use]
     pub const fn full_size(self) -> usize {
@@ -54,7 +76,8 @@ impl Attack {
             Self::Waits => 10_000,
             Self::Lookups => 256,
             Self::Payloads => 64,
-            Self::DeepTree => 4,
+            Self::DeepTree | Self::Writes | Self::Reads => 4,
+            Self::Creates => 8,
         }
     }
 
@@ -69,6 +92,9 @@ impl Attack {
             Self::Lookups => client::look_up(target, size, stop),
             Self::Payloads => client::send_payloads(target, size, stop),
             Self::DeepTree => user::move_about(target, size, stop),
+            Self::Writes => mount::write(target, size, stop),
+            Self::Reads => mount::read(target, size, stop),
+            Self::Creates => mount::create(target, size, stop),
             Self::Setuid => user::write_into_program(target, stop),
         }
         .map_err(|error| error.to_string())
@@ -208,15 +234,53 @@ impl Process {
     }
 }
 
+/// Runs `work` while two mounts are under the mixed load of the fault runs, which checks that
+/// nothing is lost.
+///
+/// # Errors
+/// The load cannot begin.
+pub fn under_load<T>(target: &Target, work: impl FnOnce() -> T) -> anyhow::Result<(T, Findings)> {
+    let second = SecondMount::new(&target.config())?;
+    let plan = Plan {
+        mounts: vec![target.mount.clone(), second.path().to_owned()],
+        seed: 1,
+        register_threads: 3,
+        logs: 1,
+        names: true,
+        promise: Promise::Linearizable,
+        history: target.data.join("load-history.log"),
+        tag: std::process::id().to_string(),
+    };
+    let load = Load::start(&plan, fs::File::create(target.data.join("load.log"))?);
+    Ok((work(), load.finish()))
+}
+
 /// The results of attacks that ran at the same time.
 #[derive(Debug)]
 pub struct Outcome {
     pub before: Felt,
     pub during: Felt,
+    /// The most memory in MiB and the most descriptors that each process had during the attacks.
+    pub peaks: BTreeMap<String, (u64, usize)>,
     /// For each attack, what was observed, or what it has achieved as an error.
     pub told: Vec<(Attack, Result<String, String>)>,
     /// Time from the end of the attacks until `dfs health` reported ok.
     pub healthy_after: Option<Duration>,
+}
+
+/// Waits for `time`, and looks at the processes every two seconds.
+fn watch(target: &Target, time: Duration) -> BTreeMap<String, (u64, usize)> {
+    let end = Instant::now() + time;
+    let mut peaks = BTreeMap::new();
+    while let Some(left) = end.checked_duration_since(Instant::now()) {
+        thread::sleep(left.min(Duration::from_secs(2)));
+        for process in target.processes().unwrap_or_default() {
+            let (memory, descriptors) = process.holds();
+            let peak = peaks.entry(process.name).or_insert((0, 0));
+            *peak = (memory.max(peak.0), descriptors.max(peak.1));
+        }
+    }
+    peaks
 }
 
 /// Time for a cluster to become healthy when it is left alone.
@@ -227,11 +291,11 @@ const RECOVERY_MAX: Duration = Duration::from_mins(1);
 /// # Errors
 /// The work cannot begin.
 pub fn wage(target: &Target, attacks: &[(Attack, usize)], peace: Duration, war: Duration) -> anyhow::Result<Outcome> {
-    let bystander = Bystander::start(&target.mount)?;
+    let mut bystander = Bystander::start(&target.mount)?;
     thread::sleep(peace);
-    let before = bystander.take();
+    let before = bystander.take()?;
     let stop = Stop::default();
-    let told = thread::scope(|scope| {
+    let (peaks, told) = thread::scope(|scope| {
         let fronts: Vec<_> = attacks
             .iter()
             .map(|&(attack, size)| {
@@ -239,7 +303,7 @@ pub fn wage(target: &Target, attacks: &[(Attack, usize)], peace: Duration, war: 
                 (attack, scope.spawn(move || attack.wage(target, size, stop)))
             })
             .collect();
-        thread::sleep(war);
+        let peaks = watch(target, war);
         stop.now();
         let told = fronts.into_iter().map(|(attack, front)| {
             let told = front
@@ -247,9 +311,9 @@ pub fn wage(target: &Target, attacks: &[(Attack, usize)], peace: Duration, war: 
                 .unwrap_or_else(|_| Err("the attack itself failed".to_owned()));
             (attack, told)
         });
-        told.collect()
+        (peaks, told.collect())
     });
-    let during = bystander.take();
+    let during = bystander.take()?;
     drop(bystander);
     let end = Instant::now();
     let healthy_after = loop {
@@ -264,6 +328,7 @@ pub fn wage(target: &Target, attacks: &[(Attack, usize)], peace: Duration, war: 
     Ok(Outcome {
         before,
         during,
+        peaks,
         told,
         healthy_after,
     })

@@ -1,11 +1,12 @@
 //! Strangers who have no credentials but can reach the servers' TCP ports.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::{Stop, Target};
@@ -39,18 +40,20 @@ fn occupy(address: SocketAddr, count: usize, stop: &Stop) -> usize {
     let mut held: Vec<TcpStream> = Vec::new();
     let mut made = 0;
     while !stop.is_now() {
-        held.retain_mut(|stream| match stream.read(&mut [0; 64]) {
-            Ok(size) => size > 0,
-            Err(error) => error.kind() == std::io::ErrorKind::WouldBlock,
-        });
+        let mut polled: Vec<_> = held
+            .iter()
+            .map(|stream| PollFd::new(stream, PollFlags::RDHUP))
+            .collect();
+        let _ = poll(&mut polled, Some(&Timespec::default()));
+        let are_open: Vec<_> = polled.iter().map(|stream| stream.revents().is_empty()).collect();
+        let mut are_open = are_open.into_iter();
+        held.retain(|_| are_open.next() == Some(true));
         while held.len() < count && !stop.is_now() {
             let Ok(stream) = TcpStream::connect_timeout(&address, Duration::from_millis(200)) else {
                 break;
             };
-            if stream.set_nonblocking(true).is_ok() {
-                held.push(stream);
-                made += 1;
-            }
+            held.push(stream);
+            made += 1;
         }
         thread::sleep(Duration::from_millis(50));
     }
@@ -69,6 +72,7 @@ pub(super) fn take_port(target: &Target, stop: &Stop) -> anyhow::Result<String> 
     let listener = TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
     let _ = verb("start").expect_ok("dev start");
+    super::compute_elsewhere();
     let started = Instant::now();
     let (mut back, mut named, mut forged) = (None, false, 0_u64);
     while !stop.is_now() || (back.is_none() && started.elapsed() < BACK_WITHIN) {

@@ -3,8 +3,6 @@
 use std::fs::{self, Permissions};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,13 +11,14 @@ use anyhow::{Context, ensure};
 use rustix::fs::{Mode, OFlags, mkdirat, openat, renameat};
 use rustix::io::Errno;
 
+use super::mount::SecondMount;
 use super::{Stop, Target};
-use crate::process::dfs;
 
 /// How far below their common directory two places may be for a directory to move between them.
 const LEVELS: usize = 1_000;
 
-const NOBODY: u32 = 65_534;
+/// Arguments of `setpriv`. `Command::uid` would fork this large process for each writer.
+const AS_NOBODY: [&str; 3] = ["--reuid=65534", "--regid=65534", "--clear-groups"];
 
 fn open(at: &impl std::os::fd::AsFd, name: &str) -> rustix::io::Result<OwnedFd> {
     openat(
@@ -70,33 +69,12 @@ pub(super) fn move_about(target: &Target, threads: usize, stop: &Stop) -> anyhow
     Ok(format!("{moves} moves between places {LEVELS} levels deep"))
 }
 
-/// A second mount, which is unmounted when dropped.
-struct SecondMount(tempfile::TempDir);
-
-impl SecondMount {
-    fn new(target: &Target) -> anyhow::Result<Self> {
-        let at = tempfile::Builder::new()
-            .prefix("dfs-attack-")
-            .permissions(Permissions::from_mode(0o755))
-            .tempdir_in("/var/tmp")?;
-        let config = target.config();
-        let arguments = [Path::new("mount"), Path::new("--cluster"), &config, at.path()];
-        let _ = dfs(arguments).expect_ok("dfs mount");
-        Ok(Self(at))
-    }
-}
-
-impl Drop for SecondMount {
-    fn drop(&mut self) {
-        let _ = dfs([Path::new("umount"), self.0.path()]);
-    }
-}
-
 /// A user who may write to a file keeps writing while its owner makes it setuid at another mount.
 pub(super) fn write_into_program(target: &Target, stop: &Stop) -> anyhow::Result<String> {
-    let second = SecondMount::new(target)?;
+    let second = SecondMount::new(&target.config())?;
     let name = format!("program-{}", std::process::id());
-    let (here, there) = (target.mount.join(&name), second.0.path().join(&name));
+    let (here, there) = (target.mount.join(&name), second.path().join(&name));
+    super::compute_elsewhere();
     let mut tries = 0;
     while !stop.is_now() || tries == 0 {
         fs::write(&here, "harmless")?;
@@ -105,11 +83,14 @@ pub(super) fn write_into_program(target: &Target, stop: &Stop) -> anyhow::Result
         let line = format!(
             "exec 3>>{0}; echo more >&3; : >{1}; while [ ! -e {2} ]; do sleep 0.01; done; echo evil >&3",
             there.display(),
-            second.0.path().join(ready.file_name().unwrap_or_default()).display(),
-            second.0.path().join(go.file_name().unwrap_or_default()).display(),
+            second.path().join(ready.file_name().unwrap_or_default()).display(),
+            second.path().join(go.file_name().unwrap_or_default()).display(),
         );
         fs::set_permissions(&target.mount, Permissions::from_mode(0o1777))?;
-        let mut writer = Command::new("sh").arg("-c").arg(line).uid(NOBODY).gid(NOBODY).spawn()?;
+        let mut writer = Command::new("setpriv")
+            .args(AS_NOBODY)
+            .args(["sh", "-c", &line])
+            .spawn()?;
         let begun = Instant::now();
         while !ready.exists() {
             ensure!(

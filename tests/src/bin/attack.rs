@@ -11,15 +11,15 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, ValueEnum};
-use dfs_tests::attack::{Attack, Outcome, Target, wage};
+use clap::Parser;
+use dfs_tests::attack::{Attack, Bystander, Outcome, Target, under_load, wage};
 
 /// Attacks a development cluster, and reports how others are affected. Needs root.
 #[derive(Parser)]
 struct Options {
     /// Directory of the cluster, which must be running and mounted.
     data: PathBuf,
-    /// The attacks; all of them if none is named.
+    /// The attacks; if none is named, all but writes, reads and creates.
     attacks: Vec<Attack>,
     /// Duration of each attack.
     #[arg(long, default_value_t = 20)]
@@ -30,13 +30,23 @@ struct Options {
     /// Run the attacks at the same time, not one after the other.
     #[arg(long)]
     together: bool,
+    /// Also run the mixed load of the fault runs on two mounts, and check that nothing is lost.
+    #[arg(long)]
+    load: bool,
+    /// How long the user's work is measured before an attack.
+    #[arg(long, default_value_t = 10)]
+    seconds_before: u64,
+    /// Be the user whose work is measured, in the given directory.
+    #[arg(long, hide = true)]
+    bystander: bool,
 }
-
-/// How long the user's work is measured without an attack.
-const PEACE: Duration = Duration::from_secs(10);
 
 fn tell(outcome: &Outcome) -> bool {
     println!("  before  {}\n  during  {}", outcome.before, outcome.during);
+    println!(
+        "  p99 is {:.1} times as high",
+        outcome.during.p99.div_duration_f64(outcome.before.p99)
+    );
     for error in outcome.during.errors.iter().take(5) {
         println!("          {error}");
     }
@@ -45,6 +55,9 @@ fn tell(outcome: &Outcome) -> bool {
             Ok(what) => println!("  {attack:?}: {what}"),
             Err(what) => println!("  {attack:?} SUCCEEDED: {what}"),
         }
+    }
+    for (name, (memory, descriptors)) in &outcome.peaks {
+        println!("  {name:<10} {memory:>6} MiB {descriptors:>6} descriptors at most");
     }
     match outcome.healthy_after {
         Some(after) => println!("  healthy {:.1} s after the end", after.as_secs_f64()),
@@ -64,12 +77,10 @@ fn holdings(target: &Target) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn main() -> anyhow::Result<ExitCode> {
-    let options = Options::parse();
-    let target = Target::new(&options.data)?;
-    let all = Attack::value_variants();
+/// Returns whether the cluster withstood the attacks.
+fn attack(target: &Target, options: &Options) -> anyhow::Result<bool> {
     let chosen = if options.attacks.is_empty() {
-        all
+        &Attack::HOSTILE[..]
     } else {
         &options.attacks
     };
@@ -80,11 +91,31 @@ fn main() -> anyhow::Result<ExitCode> {
     let together = if options.together { sized.len() } else { 1 };
     let mut held = true;
     println!("what the servers hold before:");
-    holdings(&target)?;
+    holdings(target)?;
+    let [before, during] = [options.seconds_before, options.seconds].map(Duration::from_secs);
     for attacks in sized.chunks(together) {
         println!("{attacks:?}");
-        held &= tell(&wage(&target, attacks, PEACE, Duration::from_secs(options.seconds))?);
-        holdings(&target)?;
+        held &= tell(&wage(target, attacks, before, during)?);
     }
+    println!("what the servers hold afterwards:");
+    holdings(target)?;
+    Ok(held)
+}
+
+fn main() -> anyhow::Result<ExitCode> {
+    let options = Options::parse();
+    if options.bystander {
+        return Bystander::serve(&options.data).map(|()| ExitCode::SUCCESS);
+    }
+    let target = Target::new(&options.data)?;
+    let held = if options.load {
+        let (held, found) = under_load(&target, || attack(&target, &options))?;
+        for line in found.lines.iter().chain(&found.failures) {
+            println!("{line}");
+        }
+        held? && found.failures.is_empty()
+    } else {
+        attack(&target, &options)?
+    };
     Ok(if held { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

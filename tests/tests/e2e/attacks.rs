@@ -26,6 +26,8 @@ fn others_work_on_while_the_cluster_is_attacked() {
         (Attack::Handshakes, 1_000),
         (Attack::Waits, 2_000),
         (Attack::Payloads, 4),
+        (Attack::DeepTree, 2),
+        (Attack::Setuid, 1),
     ];
     for attack in attacks {
         let outcome = wage(&target, &[attack], Duration::from_secs(1), Duration::from_secs(4)).unwrap();

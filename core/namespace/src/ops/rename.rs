@@ -1,20 +1,19 @@
 //! Rename. The checks are in the kernel's order (`do_renameat2`, then `vfs_rename`), so that errno
 //! is the same as on a local file system even if several errors apply.
 
-use std::collections::BTreeSet;
-
 use dfs_common::inode_rules::check_replacement;
 use dfs_common::units::LINK_MAX;
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, RenameMode};
 use dfs_common::{ErrorCode, InodeId, ValidName};
+use rustc_hash::FxHashSet;
 
 use super::create::{Node, mknod};
 use super::unlink::check_empty;
-use crate::obstacle::{OpError, OpResult};
+use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow};
-use crate::store::keys::Slot;
-use crate::store::{Rows, StoreError};
+use crate::store::keys::{self, Slot};
+use crate::store::{self, Rows, StoreError};
 use crate::transaction::{Found, LastName, Transaction};
 use crate::volumes;
 
@@ -194,7 +193,7 @@ pub(super) fn check_room(inode: InodeId, directory: &InodeRow) -> OpResult<()> {
 /// are the same, and `moved` is not on them, since it is directly below `home`. So the cost depends
 /// on the distance between the two places, not on their depth.
 fn is_within<S: Rows + ?Sized>(
-    tx: &Transaction<'_, '_, S>,
+    tx: &mut Transaction<'_, '_, S>,
     place: InodeId,
     (home, moved): (InodeId, InodeId),
 ) -> OpResult<bool> {
@@ -223,14 +222,14 @@ fn is_within<S: Rows + ?Sized>(
 /// A climb up the tree.
 struct Climb {
     at: InodeId,
-    passed: BTreeSet<InodeId>,
+    passed: FxHashSet<InodeId>,
 }
 
 impl Climb {
-    const fn new(at: InodeId) -> Self {
+    fn new(at: InodeId) -> Self {
         Self {
             at,
-            passed: BTreeSet::new(),
+            passed: FxHashSet::default(),
         }
     }
 
@@ -238,18 +237,19 @@ impl Climb {
         self.passed.contains(&directory)
     }
 
-    /// Moves up to the parent. At the root it stays there.
-    fn step<S: Rows + ?Sized>(&mut self, tx: &Transaction<'_, '_, S>) -> OpResult<()> {
-        self.passed.insert(self.at);
-        if self.at != InodeId::ROOT {
-            let Body::Directory { parent, .. } = tx.inode(self.at)?.body else {
-                return Err(OpError::Store(StoreError::Broken(format!(
-                    "inode {} has entries, but is not a directory",
-                    self.at
-                ))));
-            };
-            self.at = parent;
-        }
+    /// Moves up to the parent. At the root it stays there. Holds do not matter, because a mount
+    /// never moves a directory to another parent by itself.
+    fn step<S: Rows + ?Sized>(&mut self, tx: &mut Transaction<'_, '_, S>) -> OpResult<()> {
+        let at = self.at;
+        self.passed.insert(at);
+        self.at = tx.rows.parent(at, |rows| {
+            match store::get::<InodeRow, _>(rows, &keys::inode(at))?.map(|row| row.body) {
+                Some(Body::Directory { parent, .. }) => Ok(parent),
+                _ => Err(StoreError::Broken(format!(
+                    "inode {at} has entries, but is not a directory"
+                ))),
+            }
+        })?;
         Ok(())
     }
 }

@@ -116,29 +116,24 @@ fn copy_xattrs<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, from: InodeId,
     Ok(())
 }
 
-/// Removes these for good. Those that have left the trash already are skipped.
+/// Removes an entry of the trash for good.
 pub(crate) fn empty<S: Rows + ?Sized>(
     rows: &mut Overlay<'_, S>,
     counters: &mut Counters,
-    entries: &[TrashId],
+    id: TrashId,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    for &id in entries {
-        if rows.get(&keys::trash(id))?.is_none() {
-            continue;
-        }
-        rows.delete(keys::trash(id));
-        let row: Option<InodeRow> = store::get(rows, &keys::inode(id.inode))?;
-        if row.is_some_and(|row| matches!(row.body, Body::Regular { .. })) {
-            let orphan = OrphanRow {
-                unlinked_at: now,
-                linkable: false,
-            };
-            rows.put(keys::orphan(id.inode), store::encode(&orphan)?);
-            counters.orphans += 1;
-        } else {
-            forget_inode(rows, id.inode)?;
-        }
+    rows.delete(keys::trash(id));
+    let row: Option<InodeRow> = store::get(rows, &keys::inode(id.inode))?;
+    if row.is_some_and(|row| matches!(row.body, Body::Regular { .. })) {
+        let orphan = OrphanRow {
+            unlinked_at: now,
+            linkable: false,
+        };
+        rows.put(keys::orphan(id.inode), store::encode(&orphan)?);
+        counters.orphans += 1;
+    } else {
+        forget_inode(rows, id.inode)?;
     }
     Ok(())
 }

@@ -62,9 +62,12 @@ impl<S: Store> Applier<'_, S> {
     }
 
     pub(super) fn end_sessions(&mut self, sessions: &[SessionId], ask: Ask) -> Result<Outcome, StoreError> {
-        sessions
-            .iter()
-            .try_for_each(|&session| self.end_session(session, ask))?;
+        for &session in sessions {
+            if self.rows.must_pause() {
+                return Ok(Outcome::Paused);
+            }
+            self.end_session(session, ask)?;
+        }
         Ok(Outcome::Done)
     }
 

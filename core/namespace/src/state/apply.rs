@@ -21,17 +21,17 @@ impl<S: Store> State<S> {
     /// # Errors
     /// Errors of the store only. Nothing of the batch is visible then.
     pub fn apply(&self, commands: &[Command], position: &[u8]) -> Result<Vec<Outcome>, StoreError> {
-        let mut audit = self.applying.lock();
+        let (audit, parents) = &mut *self.applying.lock();
         let (routing, before) = {
             let cache = self.cache.read();
             (Arc::clone(&cache.routing), cache.counters)
         };
         let mut applier = Applier {
-            rows: Overlay::new(&self.store),
+            rows: Overlay::with_parents(&self.store, std::mem::take(parents)),
             hasher: self.hasher.as_ref(),
             counters: before,
             routing: Cow::Borrowed(routing.as_ref()),
-            audit: &mut audit,
+            audit,
             cluster: self.cluster,
         };
         let outcomes = commands
@@ -44,6 +44,7 @@ impl<S: Store> State<S> {
             Cow::Borrowed(_) => None,
             Cow::Owned(table) => Some(Arc::new(table)),
         };
+        let known_parents = applier.rows.take_parents();
         let mut batch = applier.rows.into_batch();
         counters.audit_segment = audit.store_into(&mut batch);
         if counters != before {
@@ -54,6 +55,7 @@ impl<S: Store> State<S> {
         }
         batch.put(keys::POSITION.to_vec(), position.to_vec());
         self.commit(batch, counters, changed_routing)?;
+        *parents = known_parents;
         Ok(outcomes)
     }
 
@@ -78,6 +80,7 @@ impl<S: Store> Applier<'_, S> {
             kind => (None, kind),
         };
         let ask = (command.time, asker);
+        self.rows.begin_command();
         let outcome = self.execute(kind, ask)?;
         // Changes of sessions are accounted for where they are made.
         if !matches!(kind, CommandKind::Change(_) | CommandKind::Changes(_))
@@ -126,7 +129,7 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::Release(hold) => self.release(*hold).map(Outcome::Released),
             CommandKind::Hold { hold, directory, files } => self.hold_existing(*hold, *directory, files),
             CommandKind::FoundLength(found) => self.found_length(found, time),
-            CommandKind::EmptyTrash(entries) => self.empty_trash(entries, time),
+            CommandKind::EmptyTrash(entries) => self.empty_trash(entries, ask),
             CommandKind::Purged { inodes } => self.purged(inodes, time),
             CommandKind::Diverged(divergence) => self.diverged(divergence, time),
             CommandKind::Reconciled {

@@ -42,11 +42,14 @@ impl From<Done> for Outcome {
 }
 
 impl<S: Store> Applier<'_, S> {
-    /// An obstacle may stop the changes halfway. When the command comes again, those that were
-    /// already answered get the same answers.
+    /// An obstacle or a pause may stop the changes halfway. When the command comes again, those
+    /// that were already answered get the same answers.
     pub(super) fn changes(&mut self, requests: &[ChangeRequest], time: Timestamp) -> Result<Outcome, StoreError> {
         let mut answers = Vec::with_capacity(requests.len());
         for request in requests {
+            if self.rows.must_pause() {
+                return Ok(Outcome::Paused);
+            }
             match self.change(request, time)? {
                 Done::Answered(answer) => answers.push(answer),
                 Done::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),

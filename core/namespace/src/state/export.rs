@@ -144,7 +144,8 @@ impl<S: Store> State<S> {
         rows: impl IntoIterator<Item = Result<Row, E>>,
         position: &[u8],
     ) -> Result<(), E> {
-        let mut audit = self.applying.lock();
+        let (audit, parents) = &mut *self.applying.lock();
+        parents.clear();
         let mut cache = self.cache.write();
         // A running export cannot continue, since its rows are gone.
         cache.shadow = None;

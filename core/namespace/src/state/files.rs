@@ -4,9 +4,9 @@
 use dfs_common::conflict::{ConflictId, Divergence, Resolution};
 use dfs_common::{ChunkId, Hold, InodeId, StorageId, Timestamp, TrashId};
 
-use super::applier::Applier;
+use super::applier::{Applier, Ask};
 use super::rows::SessionRow;
-use crate::command::Outcome;
+use crate::command::{CommandKind, Outcome};
 use crate::obstacle::Growing;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::forget_orphan;
@@ -27,13 +27,29 @@ impl<S: Store> Applier<'_, S> {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn empty_trash(&mut self, entries: &[TrashId], now: Timestamp) -> Result<Outcome, StoreError> {
-        ops::empty_trash(&mut self.rows, &mut self.counters, entries, now)?;
-        Ok(Outcome::Administered(Ok(())))
+    pub(super) fn empty_trash(&mut self, entries: &[TrashId], ask: Ask) -> Result<Outcome, StoreError> {
+        let done = Outcome::Administered(Ok(()));
+        let mut removed = Vec::new();
+        for &id in entries {
+            if self.rows.must_pause() {
+                // The command may never come again, so the audit trail gets this part now.
+                self.audit
+                    .record_command(&self.rows, ask, &CommandKind::EmptyTrash(removed), &done)?;
+                return Ok(Outcome::Paused);
+            }
+            if self.rows.get(&keys::trash(id))?.is_some() {
+                ops::empty_trash(&mut self.rows, &mut self.counters, id, ask.0)?;
+                removed.push(id);
+            }
+        }
+        Ok(done)
     }
 
     pub(super) fn purged(&mut self, inodes: &[InodeId], now: Timestamp) -> Result<Outcome, StoreError> {
         for &inode in inodes {
+            if self.rows.must_pause() {
+                return Ok(Outcome::Paused);
+            }
             if self.rows.get(&keys::orphan(inode))?.is_none() {
                 continue;
             }

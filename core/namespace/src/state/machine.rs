@@ -13,7 +13,7 @@ use super::shadow::Shadow;
 use super::trail::Audit;
 use crate::name_hash::NameHash;
 use crate::rows::{Body, Counters, InodeRow};
-use crate::store::{self, Batch, Store, StoreError, keys};
+use crate::store::{self, Batch, Parents, Store, StoreError, keys};
 
 /// Totals of the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -40,7 +40,7 @@ pub struct State<S: Store> {
     pub(super) hasher: Box<dyn NameHash>,
     pub(super) cluster: ClusterId,
     /// One applier (or import) at a time. It adds to the audit trail.
-    pub(super) applying: Mutex<Audit>,
+    pub(super) applying: Mutex<(Audit, Parents)>,
     /// One export at a time.
     pub(super) exporting: Mutex<()>,
     /// Readers share the lock while they read rows. The applier locks it exclusively while it
@@ -73,7 +73,7 @@ impl<S: Store> State<S> {
             store,
             hasher: Box::new(hasher),
             cluster,
-            applying: Mutex::new(audit),
+            applying: Mutex::new((audit, Parents::default())),
             exporting: Mutex::new(()),
             cache: RwLock::new(cache),
         })

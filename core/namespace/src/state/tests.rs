@@ -3,6 +3,7 @@
 mod access;
 mod audit;
 mod conflicts;
+mod costs;
 mod data_ids;
 mod decoders;
 mod health;

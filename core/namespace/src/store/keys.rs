@@ -101,6 +101,11 @@ pub fn data_owner(data: DataId) -> Vec<u8> {
     pair(b'b', data.origin.0, data.number)
 }
 
+/// The inode, if this is the key of an inode's row.
+pub fn inode_of(key: &[u8]) -> Option<InodeId> {
+    first_id(key).filter(|_| key.starts_with(b"i")).map(InodeId)
+}
+
 pub fn dentry(directory: InodeId, slot: Slot) -> Vec<u8> {
     pair(b'd', directory.0, slot.0)
 }

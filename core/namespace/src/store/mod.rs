@@ -14,5 +14,6 @@ mod typed;
 
 pub use map::{Batch, Row, Rows, Store, StoreError};
 pub use memory::MemoryStore;
+pub(crate) use overlay::Parents;
 pub use overlay::{Overlay, merge};
 pub use typed::{decode, encode, for_each_row, get};

@@ -6,10 +6,25 @@
 
 use std::collections::BTreeMap;
 
+use dfs_common::InodeId;
+use rustc_hash::FxHashMap;
+
+use super::keys;
 use super::map::{Batch, Row, Rows, StoreError};
 
 /// A key, and its value before and after a command.
 pub(crate) type Changed = (Vec<u8>, Option<Vec<u8>>, Option<Vec<u8>>);
+
+/// The parents of directories, cached from batch to batch. It agrees with the kept rows, and has no
+/// directory that the present command has changed.
+pub(crate) type Parents = FxHashMap<InodeId, InodeId>;
+
+/// A full cache of parents takes 9 MB, and is emptied.
+const PARENTS_MAX: usize = 1 << 18;
+
+/// A command that works through a list pauses when it has taken this many steps. A step is a row
+/// that is written or deleted, or a level that a rename climbs.
+const STEPS_MAX: usize = 8_192;
 
 /// Reads through two layers of pending rows; see the module documentation.
 #[derive(Debug)]
@@ -17,11 +32,20 @@ pub struct Overlay<'a, S: Rows + ?Sized> {
     base: &'a S,
     kept: Batch,
     current: Batch,
+    parents: Parents,
+    /// Steps of the present command. Caches do not change the count, so all servers agree on it.
+    steps: usize,
 }
 
 impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
     pub fn new(base: &'a S) -> Self {
+        Self::with_parents(base, Parents::default())
+    }
+
+    pub(crate) fn with_parents(base: &'a S, parents: Parents) -> Self {
         Self {
+            parents,
+            steps: 0,
             base,
             kept: Batch::default(),
             current: Batch::default(),
@@ -29,11 +53,54 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
     }
 
     pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
+        self.changes(&key);
         self.current.put(key, value);
     }
 
     pub fn delete(&mut self, key: Vec<u8>) {
+        self.changes(&key);
         self.current.delete(key);
+    }
+
+    fn changes(&mut self, key: &[u8]) {
+        self.steps += 1;
+        if let Some(inode) = keys::inode_of(key) {
+            self.parents.remove(&inode);
+        }
+    }
+
+    pub(crate) const fn begin_command(&mut self) {
+        self.steps = 0;
+    }
+
+    /// Whether the present command must leave the rest of its list for later.
+    pub(crate) const fn must_pause(&self) -> bool {
+        self.steps >= STEPS_MAX
+    }
+
+    /// The parent of a directory. If it is not cached, `read` gets it from the directory's row.
+    pub(crate) fn parent(
+        &mut self,
+        directory: InodeId,
+        read: impl FnOnce(&Self) -> Result<InodeId, StoreError>,
+    ) -> Result<InodeId, StoreError> {
+        self.steps += 1;
+        if let Some(&parent) = self.parents.get(&directory) {
+            return Ok(parent);
+        }
+        let parent = read(self)?;
+        if self.parents.len() >= PARENTS_MAX {
+            self.parents.clear();
+        }
+        if self.current.get(&keys::inode(directory)).is_none() {
+            self.parents.insert(directory, parent);
+        }
+        Ok(parent)
+    }
+
+    /// The cache for the next batch. It is valid only if this batch is committed.
+    pub(crate) fn take_parents(&mut self) -> Parents {
+        std::mem::take(&mut self.parents)
     }
 
     /// Rows of this kind that the present command has written or deleted: their keys, and their
