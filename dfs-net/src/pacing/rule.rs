@@ -200,7 +200,6 @@ impl<C: Ord + Copy> Rule<C> {
 }
 
 #[cfg(test)]
-#[expect(clippy::disallowed_methods, reason = "an Instant has no other origin")]
 mod tests {
     use super::*;
 
@@ -220,6 +219,7 @@ mod tests {
     }
 
     impl Server {
+        #[expect(clippy::disallowed_methods, reason = "an Instant has no other origin")]
         fn new(capacity: u32) -> Self {
             let now = Instant::now();
             let rule = Rule::new(now, 1);
