@@ -3,6 +3,7 @@
 //! `hosts`.
 
 use std::fs;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::thread;
@@ -11,6 +12,7 @@ use std::time::{Duration, Instant};
 use dfs_tests::actors::Actor;
 use dfs_tests::history::Appender;
 use dfs_tests::{HostCluster, shell};
+use serde_json::Value;
 
 /// The requirement is one second. A machine that is also busy with a build may take a little
 /// longer.
@@ -145,6 +147,14 @@ impl Drop for SlowDisk {
     }
 }
 
+/// The second member of the chain that has the end of the file.
+fn second_member(cluster: &HostCluster, file: &Path) -> String {
+    let place = cluster.admin(&["where", file.to_str().unwrap(), "-o", "json"]);
+    let place: Value = serde_json::from_str(&place.expect_ok("where").stdout).unwrap();
+    let last = place["chunks"].as_array().unwrap().last().unwrap();
+    last["chain"]["members"][1]["name"].as_str().unwrap().to_owned()
+}
+
 #[test]
 fn a_disk_a_hundred_times_slower_than_its_peers_leaves_and_health_says_why() {
     // Otherwise the peers would wait for the one disk of this machine whenever something else uses
@@ -154,13 +164,17 @@ fn a_disk_a_hundred_times_slower_than_its_peers_leaves_and_health_says_why() {
     let log = mount.join("log");
     let mut writer = Appender::start(&log);
     wait_for("appends", Duration::from_secs(5), || writer.acknowledged() > 100);
+    // This question also ends the mount's hold on the file. From now on only the first two members
+    // sync, and the measurements of the third one grow too old to be compared with.
+    let victim = second_member(&cluster, &log);
+    thread::sleep(Duration::from_millis(2_500));
     let slow = SlowDisk::of(
-        cluster.servers[cluster.index("storage-2")].pid().unwrap(),
+        cluster.servers[cluster.index(&victim)].pid().unwrap(),
         Duration::from_millis(200),
     );
     let is_aside = || {
         let health = cluster.admin(&["health", "detail"]).stdout;
-        health.contains("storage-2 stands aside") && health.contains("slower than its peers")
+        health.contains(&format!("{victim} stands aside")) && health.contains("slower than its peers")
     };
     wait_for("a slow node stands aside", Duration::from_secs(5), is_aside);
     thread::sleep(Duration::from_millis(300));
@@ -174,7 +188,7 @@ fn a_disk_a_hundred_times_slower_than_its_peers_leaves_and_health_says_why() {
     assert_eq!(writer.errors(), 0);
     writer.stop();
     writer.check();
-    let said = fs::read_to_string(cluster.scratch().join("storage-2.log")).unwrap();
+    let said = fs::read_to_string(cluster.scratch().join(format!("{victim}.log"))).unwrap();
     assert!(said.contains("asked to stand aside"), "{said}");
     assert!(said.contains("the disk was slow to sync the store"), "{said}");
 }

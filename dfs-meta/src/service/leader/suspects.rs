@@ -272,10 +272,14 @@ fn figure(pace: Pace) -> u32 {
 
 /// How long work takes on this node, if it is so slow that its peers are better off without it.
 fn slowness(own: Pace, peers: &[Pace]) -> Option<u32> {
-    // The median. Of an even number of figures, it takes the higher of the middle two.
+    if peers.len() < 2 {
+        return None;
+    }
+    // The median. Of an even number of figures, it takes the higher of the middle two. A peer may
+    // have no figure: at QUORUM, the last member of a chain is not asked to sync.
     let typical = |mut figures: Vec<u32>| {
         figures.sort_unstable();
-        (figures.len() >= 2).then(|| figures[figures.len() / 2])
+        figures.get(figures.len() / 2).copied()
     };
     let steady = own.median_us.filter(|&own| {
         let peers = typical(peers.iter().filter_map(|peer| peer.median_us).collect());
@@ -554,6 +558,11 @@ mod tests {
             slowness(at(100_000), &[pace(None, 0), pace(None, 0)]),
             None,
             "idle peers are none"
+        );
+        assert_eq!(
+            slowness(at(100_000), &[at(1_000), pace(None, 0)]),
+            Some(100_000),
+            "the last member of the only busy chain does not sync"
         );
         assert_eq!(slowness(pace(None, HUNG_US), &[pace(None, 0), at(900)]), Some(HUNG_US));
         assert_eq!(slowness(pace(None, HUNG_US), &[pace(None, 400_000), at(900)]), None);
