@@ -57,11 +57,19 @@ impl Service for Requests {
             _ => 0,
         };
         let (class, changes) = match request {
-            MetaRequest::Changes(changes) => (Class::Short, changes.len()),
+            // A mount must report these before it can give up a hold, and has little time for that.
+            // So they do not wait behind its own questions.
+            MetaRequest::Changes(changes) => (Class::Bulk, changes.len()),
             MetaRequest::Change(_) | MetaRequest::Leased(LeasedRequest::Change(_)) | MetaRequest::Hold(_) => {
                 (Class::Short, 1)
             }
-            MetaRequest::Read { .. } | MetaRequest::Leased(_) | MetaRequest::Consensus { .. } => (Class::Short, 0),
+            // Programs can cause any number of these, and the renewal of leases must not wait for them.
+            MetaRequest::WriteLease(request) if !request.wanted.is_empty() => (Class::Short, 0),
+            MetaRequest::Read { .. }
+            | MetaRequest::Leased(_)
+            | MetaRequest::Capability { .. }
+            | MetaRequest::Allow { .. }
+            | MetaRequest::Consensus { .. } => (Class::Short, 0),
             _ => (Class::Upkeep, 0),
         };
         Weight {

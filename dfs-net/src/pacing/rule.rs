@@ -20,6 +20,10 @@ const FLOOR_PERCENT: u32 = 5;
 /// A client is light if another one takes this many times as much.
 const LIGHT_DIVISOR: u32 = 2;
 
+/// The lightest client may take this many times the limit. The limit follows what it took in the
+/// last window, and its demand varies too much from one window to the next.
+const LIGHT_HEADROOM: u32 = 4;
+
 /// The most that a client can owe. This bounds its wait after very expensive requests.
 const DEBT_MAX: Duration = Duration::from_millis(100);
 
@@ -35,7 +39,7 @@ pub enum Class {
     /// A program waits for it.
     #[default]
     Short,
-    /// A program waits for it, and it moves much data.
+    /// It moves much data, or a batch of changes.
     Bulk,
 }
 
@@ -95,8 +99,8 @@ pub(super) struct Rule<C> {
     /// Cost that each flow may cause in a window.
     limit: Option<Duration>,
     floor: Duration,
-    /// When a light client was last seen, and what it cost in that window.
-    light: Option<(Instant, Duration)>,
+    /// When a light client was last seen, what the lightest cost in that window, and which it was.
+    light: Option<(Instant, (Duration, C))>,
     is_contended: bool,
 }
 
@@ -140,9 +144,11 @@ impl<C: Ord + Copy> Rule<C> {
     /// Charges a cost that became known after the request began.
     pub(super) fn charge(&mut self, now: Instant, (client, class): (C, Class), cost: Duration) {
         let most = self.limit.map_or(Duration::ZERO, |limit| limit + DEBT_MAX);
+        let is_lightest = self.light.is_some_and(|(_, (_, lightest))| lightest == client);
+        let debt = if is_lightest { cost / LIGHT_HEADROOM } else { cost };
         let flow = &mut self.account(now, client).flows[class as usize];
         flow.spent += cost;
-        flow.debt = (flow.debt + cost).min(most);
+        flow.debt = (flow.debt + debt).min(most);
     }
 
     fn account(&mut self, now: Instant, client: C) -> &mut Account {
@@ -178,13 +184,13 @@ impl<C: Ord + Copy> Rule<C> {
         let accounts = || self.accounts.values();
         let heaviest = accounts().map(Account::spent).max().unwrap_or_default();
         let is_delaying = accounts().any(|account| account.was_delayed);
-        let lightest = accounts()
-            .filter(|account| account.is_active() && !account.was_delayed)
-            .map(Account::spent)
-            .filter(|&spent| is_delaying || spent * LIGHT_DIVISOR <= heaviest)
+        let lightest = (self.accounts.iter())
+            .filter(|(_, account)| account.is_active() && !account.was_delayed)
+            .map(|(&client, account)| (account.spent(), client))
+            .filter(|&(spent, _)| is_delaying || spent * LIGHT_DIVISOR <= heaviest)
             .min();
-        self.light = lightest.map(|spent| (now, spent)).or(self.light);
-        let (_, lightest) = self.light.filter(|&(seen, _)| now.duration_since(seen) < LINGER)?;
+        self.light = lightest.map(|lightest| (now, lightest)).or(self.light);
+        let (_, (lightest, _)) = self.light.filter(|&(seen, _)| now.duration_since(seen) < LINGER)?;
         // The light client keeps room to grow without being delayed itself.
         let floor = self.floor.max(lightest * 3 / 2);
         if heaviest <= floor && !is_delaying {
@@ -271,6 +277,25 @@ mod tests {
         assert_eq!(server.run([GREEDY]), [100]);
         server.run([]);
         assert!(server.rule.accounts.is_empty());
+    }
+
+    #[test]
+    fn a_light_client_whose_demand_jumps_is_not_paced_with_the_greedy_one() {
+        let mut server = Server::new(0);
+        server.run([GREEDY, LIGHT]);
+        // From 1 % of the server's time to 16 %.
+        for step in 0..STEPS_PER_SECOND {
+            server.now += STEP;
+            server.rule.advance(server.now, || Load::Busy);
+            let _ = server.rule.admit(server.now, (GREEDY.0, GREEDY.1), STEP);
+            if step % 6 == 0 {
+                assert_eq!(
+                    server.rule.admit(server.now, (LIGHT.0, LIGHT.1), STEP),
+                    Ok(()),
+                    "{step}"
+                );
+            }
+        }
     }
 
     #[test]
