@@ -140,6 +140,12 @@ impl Sieved {
             admission.met.get_or_insert(address, || (window, 0));
         }
     }
+
+    pub(crate) fn has_met(&self, address: IpAddr) -> bool {
+        self.admissions.lock()[Opening::WithToken as usize]
+            .met
+            .contains(&address)
+    }
 }
 
 impl fmt::Debug for Sieved {

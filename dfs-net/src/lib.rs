@@ -13,6 +13,7 @@ pub mod endpoint;
 pub mod error;
 mod frame;
 pub mod group;
+mod handshakes;
 mod initials;
 mod issues;
 mod liveness;

@@ -16,7 +16,6 @@ use dfs_metrics::Count;
 use dfs_tasks::trace;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream, VarInt};
 use serde::de::DeserializeOwned;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -24,17 +23,12 @@ use tracing::{debug, warn};
 use crate::boxed::BoxFuture;
 use crate::connect::{HELLO_MAX_BYTES, REFUSED, peer_certificate, refusal};
 use crate::frame::{self, FrameError, Prefix};
+use crate::handshakes::{Handshake, Handshakes, Standing};
 use crate::local::Local;
 use crate::pacing::{Class, REQUEST_COST, transfer_cost};
 use crate::shares::{Held, Of, Share, Shares, Weight};
 use crate::transport::SERVER_WINDOW_BYTES;
 
-/// Most handshakes in progress. Further ones are ignored, and the callers retry on their own.
-const HANDSHAKES_MAX: usize = 256;
-/// Most handshakes in progress with callers that have not proved that they receive packets at their
-/// address. Beyond this limit, callers get a token with which they must try again (RFC 9000,
-/// 8.1.2), so that packets from forged addresses cannot lock anyone out.
-const UNPROVEN_MAX: usize = 32;
 /// When a client has more connections and requests than this on the server, its next request first
 /// yields to other tasks. Otherwise hundreds of its requests would run before a single one of
 /// another client.
@@ -105,7 +99,7 @@ pub trait Service: Send + Sync + 'static {
 }
 
 pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shutdown: CancellationToken) {
-    let handshakes = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+    let handshakes = Handshakes::default();
     let shares = Arc::new(Shares::new(service.pacing()));
     endpoint.accept_connections();
     loop {
@@ -114,14 +108,21 @@ pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shu
             incoming = endpoint.quic.accept() => incoming,
         };
         let Some(incoming) = incoming else { return };
-        let under_way = HANDSHAKES_MAX - handshakes.available_permits();
-        if under_way >= UNPROVEN_MAX && !incoming.remote_address_validated() {
-            // Fails only for callers that have already come back with a token.
-            let _ = incoming.retry();
-            continue;
-        }
-        let Ok(handshake) = Arc::clone(&handshakes).try_acquire_owned() else {
-            incoming.ignore();
+        let address = incoming.remote_address().ip();
+        let standing = if !incoming.remote_address_validated() {
+            Standing::Unproven
+        } else if endpoint.socket.has_met(address) {
+            Standing::Known
+        } else {
+            Standing::Stranger
+        };
+        let Some(handshake) = handshakes.begin(address, standing) else {
+            if standing == Standing::Unproven {
+                // Fails only for callers that have already come back with a token.
+                let _ = incoming.retry();
+            } else {
+                incoming.ignore();
+            }
             continue;
         };
         let (endpoint, service, shutdown, shares) = (
@@ -142,7 +143,7 @@ pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shu
 async fn connection<S: Service>(
     endpoint: &Local,
     service: &Arc<S>,
-    (incoming, handshake): (quinn::Incoming, OwnedSemaphorePermit),
+    (incoming, handshake): (quinn::Incoming, Handshake),
     shares: &Shares,
 ) {
     let address = incoming.remote_address();

@@ -25,7 +25,7 @@ use crate::pacing::{Class, Pacer, PeerKey, Queues};
 const PEERS_KEPT: usize = 1_024;
 
 /// One client's share is the total for all clients divided by this.
-const CLIENT_DIVISOR: usize = 4;
+pub(crate) const CLIENT_DIVISOR: usize = 4;
 
 /// The most that one kind of request may take.
 #[derive(Clone, Copy, Debug, Default)]
@@ -129,6 +129,15 @@ impl Share {
     }
 }
 
+/// Hosts may have the same certificate, so each address counts as a peer. A user is one peer on all
+/// machines.
+pub(crate) fn peer_key(name: NodeName, address: IpAddr) -> PeerKey {
+    match UserId::of(name) {
+        Some(_) => (name, Ipv4Addr::UNSPECIFIED.into()),
+        None => (name, address),
+    }
+}
+
 /// The shares of all peers of one process.
 pub(crate) struct Shares {
     clients: Arc<Bounds>,
@@ -145,14 +154,9 @@ impl Shares {
         }
     }
 
-    /// The share of a peer. It exists for as long as someone holds a reference to it. Hosts may
-    /// have the same certificate, so each address has a share; a user has one for all machines.
+    /// The share of a peer. It exists for as long as someone holds a reference to it.
     pub(crate) fn of(&self, name: NodeName, address: IpAddr) -> Arc<Share> {
-        let address = if UserId::of(name).is_some() {
-            Ipv4Addr::UNSPECIFIED.into()
-        } else {
-            address
-        };
+        let (name, address) = peer_key(name, address);
         let mut peers = self.peers.lock();
         if let Some(share) = peers.get(&(name, address)).and_then(Weak::upgrade) {
             return share;

@@ -1,5 +1,6 @@
 //! Input that no honest peer sends.
 
+use std::collections::HashSet;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -174,4 +175,53 @@ async fn who_does_not_read_his_answers_fills_no_servers_memory() {
         );
     }
     assert_eq!(generous.0.load(Ordering::SeqCst), before);
+}
+
+/// Passes a caller's packets on to the server for `time`, and of the answers only the requests to
+/// prove the address. So every handshake stalls. Returns how many the server has begun.
+async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration) -> usize {
+    let (mut packet, mut caller, mut begun) = (vec![0; 65_536], None, HashSet::new());
+    let end = tokio::time::Instant::now() + time;
+    while let Ok(received) = tokio::time::timeout_at(end, relay.recv_from(&mut packet)).await
+        && tokio::time::Instant::now() < end
+    {
+        let (size, from) = received.unwrap();
+        if from != server {
+            caller = Some(from);
+            relay.send_to(&packet[..size], server).await.unwrap();
+        } else if packet[0] & 0b1011_0000 == 0b1011_0000 {
+            // A Retry packet (RFC 9000, 17.2.5).
+            relay.send_to(&packet[..size], caller.unwrap()).await.unwrap();
+        } else if packet[0] & 0b1000_0000 != 0 {
+            // The caller's connection id.
+            begun.insert(packet[6..][..usize::from(packet[5])].to_vec());
+        }
+    }
+    begun.len()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stranger_who_proves_an_address_and_then_stalls_gets_few_places() {
+    let authority = CertificateAuthority::generate(ClusterId([1; 16])).unwrap();
+    let local: SocketAddr = "127.0.0.1:0".parse().unwrap();
+    let name = NodeName::new(Role::Storage, 1);
+    let server = Endpoint::bind(&authority.issue(name).unwrap(), local).await.unwrap();
+    let address = server.local_address();
+    tokio::spawn(async move { server.serve(Arc::new(Echo), CancellationToken::new()).await });
+    let client = authority.issue(NodeName::new(Role::Client, 1)).unwrap();
+    let ask = |peer: dfs_net::Peer| async move {
+        let answer = peer.call::<_, u32>(Lane::Bulk, &1_u32, &[], Duration::from_secs(2));
+        answer.await.map(|(answer, _)| answer)
+    };
+    let relay = tokio::net::UdpSocket::bind("127.0.0.2:0").await.unwrap();
+    let stranger = Endpoint::bind(&client, local).await.unwrap();
+    for number in 0..300 {
+        let peer = stranger.peer(NodeName::new(Role::Storage, number), relay.local_addr().unwrap());
+        tokio::spawn(ask(peer));
+    }
+    // No handshake times out within this time.
+    let begun = stall(&relay, address, Duration::from_millis(600)).await;
+    assert!((1..=40).contains(&begun), "{begun} handshakes");
+    let honest = Endpoint::bind(&client, local).await.unwrap();
+    assert_eq!(ask(honest.peer(name, address)).await.unwrap(), 7);
 }

@@ -3,24 +3,24 @@
 //! Watchers speak first. So the kernel can keep connections on which nothing has arrived, for about
 //! half a minute, and strangers who only hold connections cost this process next to nothing.
 
-use std::collections::VecDeque;
+use std::cmp::Reverse;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use dfs_common::{NodeName, Role};
+use dfs_common::NodeName;
 use nix::sys::socket::SetSockOpt;
 use nix::{setsockopt_impl, sockopt_impl};
 use rustix::process::{Resource, getrlimit};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::greeting::{self, WatchSecret};
+use super::watchers::Watchers;
 use super::{GREETING_TIMEOUT, RETRY, keep_alive};
 
 /// Most connections of authenticated watchers. Further watchers notice this process's death only by
@@ -31,9 +31,9 @@ const WATCHERS_MAX: usize = 1_024;
 /// consensus.
 const DESCRIPTORS_SHARE: usize = 4;
 
-/// Most connections that are not authenticated yet. When another one arrives, the oldest is closed.
-/// Authentication takes only one round trip, so a stranger who keeps opening connections locks no
-/// one out.
+/// Most connections that are not authenticated yet. When another one arrives, the address that has
+/// most of them loses its oldest. Authentication takes only one round trip, so a stranger who keeps
+/// opening connections locks no one out.
 const STRANGERS_MAX: usize = 64;
 
 /// How long the kernel keeps a connection on which nothing has arrived. It rounds this to its own
@@ -125,22 +125,20 @@ pub(crate) async fn attend(watched: Arc<Watched>, address: SocketAddr, shutdown:
 
 /// Accepts watchers. Dropping the future closes all connections.
 async fn accept(listener: &TcpListener, watched: &Arc<Watched>) {
-    let places_max = watchers_max();
-    let places = Arc::new(Semaphore::new(places_max));
-    // The cluster's own servers find a place, however many clients there are.
-    let clients = Arc::new(Semaphore::new(places_max - places_max / 4));
-    let mut strangers: JoinSet<Option<(TcpStream, NodeName)>> = JoinSet::new();
-    let mut in_order: VecDeque<AbortHandle> = VecDeque::new();
+    let mut places = Watchers::new(watchers_max());
+    let mut strangers: JoinSet<Option<(TcpStream, NodeName, IpAddr)>> = JoinSet::new();
+    let mut in_order: Vec<(IpAddr, AbortHandle)> = Vec::new();
     let mut watchers = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => {
-                    in_order.retain(|stranger| !stranger.is_finished());
-                    if in_order.len() >= STRANGERS_MAX && let Some(oldest) = in_order.pop_front() {
-                        oldest.abort();
+                Ok((stream, from)) => {
+                    in_order.retain(|(_, stranger)| !stranger.is_finished());
+                    if in_order.len() >= STRANGERS_MAX && let Some(at) = oldest_of_most(&in_order) {
+                        in_order.remove(at).1.abort();
                     }
-                    in_order.push_back(strangers.spawn(meet(stream, Arc::clone(watched))));
+                    let meeting = meet(stream, from.ip(), Arc::clone(watched));
+                    in_order.push((from.ip(), strangers.spawn(meeting)));
                 }
                 Err(error) => {
                     // Most likely the process is out of descriptors. The listener stays open.
@@ -149,30 +147,32 @@ async fn accept(listener: &TcpListener, watched: &Arc<Watched>) {
                 }
             },
             Some(met) = strangers.join_next() => {
-                let Ok(Some((stream, name))) = met else { continue };
-                let client = match name.role {
-                    Role::Meta | Role::Storage => None,
-                    _ => match Arc::clone(&clients).try_acquire_owned() {
-                        Ok(place) => Some(place),
-                        Err(_) => continue,
-                    },
-                };
-                let Ok(place) = Arc::clone(&places).try_acquire_owned() else { continue };
-                watchers.spawn(async move {
-                    let _places = (client, place);
-                    hold(stream).await;
-                });
+                if let Ok(Some((stream, name, from))) = met && places.enter(name, from) {
+                    watchers.spawn(async move {
+                        hold(stream).await;
+                        (name, from)
+                    });
+                }
             }
-            Some(_) = watchers.join_next() => {}
+            Some(gone) = watchers.join_next() => match gone {
+                Ok((name, from)) => places.leave(name, from),
+                Err(error) => tracing::warn!(%error, "the place of a watcher is lost"),
+            }
         }
     }
 }
 
-async fn meet(mut stream: TcpStream, watched: Arc<Watched>) -> Option<(TcpStream, NodeName)> {
+/// The index of the first entry of the address that has the most entries.
+fn oldest_of_most<T>(entries: &[(IpAddr, T)]) -> Option<usize> {
+    let count = |address: IpAddr| entries.iter().filter(|(other, _)| *other == address).count();
+    (0..entries.len()).min_by_key(|&at| Reverse(count(entries[at].0)))
+}
+
+async fn meet(mut stream: TcpStream, from: IpAddr, watched: Arc<Watched>) -> Option<(TcpStream, NodeName, IpAddr)> {
     let name = timeout(GREETING_TIMEOUT, greeting::receive(&mut stream, &watched.secret)).await;
     let name = name.ok().flatten()?;
     keep_alive(&stream);
-    Some((stream, name))
+    Some((stream, name, from))
 }
 
 /// A watcher sends nothing more. If a byte arrives or the stream ends, the watcher has gone.
@@ -187,6 +187,13 @@ mod tests {
     use tokio::io::AsyncWriteExt;
 
     use super::*;
+
+    #[test]
+    fn a_stranger_with_many_connections_displaces_only_those() {
+        let entries = [1, 2, 3, 2, 2, 3].map(|number| (IpAddr::from([10, 0, 0, number]), ()));
+        assert_eq!(oldest_of_most(&entries), Some(1));
+        assert_eq!(oldest_of_most(&entries[..3]), Some(0));
+    }
 
     #[tokio::test]
     async fn silent_connections_do_not_reach_this_process() {

@@ -14,6 +14,7 @@
 pub(crate) mod greeting;
 mod knock;
 mod listener;
+mod watchers;
 
 use std::time::Duration;
 
