@@ -13,6 +13,7 @@ use tokio_util::task::TaskTracker;
 
 use super::ask::QUEUE_MAX;
 use super::clock::Clock;
+use super::contested::Contested;
 use super::denials::Denials;
 use super::leases::Caching;
 use super::owner::Owner;
@@ -58,6 +59,7 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
         caching: Caching::new(),
         silences: Silences::default(),
         wants: Wants::new(),
+        contested: Contested::new().into(),
         running: Running::default(),
         lock_wants: LockWants::new(),
         lock_waits: Mutex::default(),

@@ -12,8 +12,10 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::{HOLD_TAKEN_MS, LEADER_CONFIRMED_MS};
-use dfs_common::{Backoff, Hold, Result};
+use dfs_common::wire::meta::{ChangeRequest, HOLD_TAKEN_MS, LEADER_CONFIRMED_MS};
+use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead};
+use dfs_common::{Backoff, Hold, InodeId, Result, SessionId};
+use dfs_namespace::Obstacle;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -28,6 +30,40 @@ const LOOKS: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_mil
 const WANTED_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl Shared {
+    /// Notes the directories in which a session looks for names, and the hold that is in its way.
+    pub(super) fn note_visits(&self, by: SessionId, reads: &[NamespaceRead], obstacle: Option<&Obstacle>) {
+        for read in reads {
+            let (NamespaceRead::Lookup { parent: inode, .. }
+            | NamespaceRead::ReadDirectory { inode, .. }
+            | NamespaceRead::ReadEntries { inode, .. }) = *read
+            else {
+                continue;
+            };
+            if let Some(&Obstacle::Held(hold)) = obstacle {
+                self.contested.lock().recall(self.clock.now(), by, inode, hold);
+            } else {
+                self.is_contested(by, inode);
+            }
+        }
+    }
+
+    /// See [`Contested::visit`](super::contested::Contested::visit).
+    pub(super) fn is_contested(&self, by: SessionId, directory: InodeId) -> bool {
+        self.contested.lock().visit(self.clock.now(), by, directory)
+    }
+
+    /// Removes the request for a hold from a creation in a contested directory. A mount learns from
+    /// the answer whether it holds the new inode.
+    pub(super) fn withhold_if_contested(&self, change: &mut ChangeRequest) {
+        if let NamespaceOp::Create { parent, .. } | NamespaceOp::Mkdir { parent, .. } | NamespaceOp::Symlink { parent, .. } = change.op
+            // A change that its mount has already shown to a program was made under the hold.
+            && change.shown.is_none()
+            && self.is_contested(change.session, parent)
+        {
+            change.hold = None;
+        }
+    }
+
     /// Waits until the holder has released the hold. Takes the hold from a mount that does not
     /// answer.
     pub(super) async fn end_hold(&self, hold: Hold, until: Instant) -> Result<()> {

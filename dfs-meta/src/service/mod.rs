@@ -10,6 +10,7 @@ mod caching;
 mod chains;
 mod clock;
 mod conflicts;
+mod contested;
 mod data_directory;
 mod deadlocks;
 mod denials;

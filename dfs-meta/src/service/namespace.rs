@@ -59,7 +59,7 @@ fn check_room(shared: &Shared) -> Result<()> {
     Err(Refusal::DiskFull(shared.me).into())
 }
 
-async fn make(shared: &Arc<Shared>, change: ChangeRequest, time: Duration) -> Result<Made> {
+async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -> Result<Made> {
     // A repeated request gets the answer of the change that was already made, even on a full disk.
     if change.op.takes_room()
         && let Err(refused) = check_room(shared)
@@ -86,6 +86,7 @@ async fn make(shared: &Arc<Shared>, change: ChangeRequest, time: Duration) -> Re
         }
         shared.lock_queue.lock().admit(request);
     }
+    shared.withhold_if_contested(&mut change);
     volumes::await_inode(shared, &change.op, time).await?;
     let made = shared.change(change, Instant::now() + time).await?;
     if let Some((inode, lock, _)) = lock.filter(|_| made.outcome.is_ok()) {
@@ -270,6 +271,7 @@ async fn read_marked(
         } else {
             shared.state.read(session, reads, usage)
         };
+        shared.note_visits(session, reads, answers.as_ref().err());
         match answers {
             Ok(mut answers) => {
                 // Files that other mounts write to are read again once their writes have arrived.

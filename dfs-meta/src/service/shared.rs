@@ -24,6 +24,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::ask::Ask;
 use super::asker;
 use super::clock::Clock;
+use super::contested::Contested;
 use super::deadlocks::Waits;
 use super::denials::Denials;
 use super::leases::Caching;
@@ -305,6 +306,7 @@ pub(super) struct Shared {
     /// `None`: this server has no key, in tests.
     pub(super) witness: Option<Arc<Witness>>,
     pub(super) wants: Wants,
+    pub(super) contested: Mutex<Contested>,
     pub(super) running: Running,
     pub(super) lock_wants: LockWants,
     pub(super) lock_waits: Mutex<Waits>,

@@ -87,6 +87,32 @@ fn another_mount_sees_at_once_what_this_one_has_shown() {
     assert_eq!(log_says(&cluster, "then refused it"), "");
 }
 
+/// Each recall of a hold ends all holds of the mount, also those that other programs use.
+#[test]
+fn files_that_pass_between_mounts_soon_cost_no_holds_elsewhere() {
+    let mut cluster = DevCluster::up();
+    let (a, b) = (cluster.mount.clone(), cluster.mount_again());
+    fs::create_dir(a.join("spool")).unwrap();
+    let is_held = |path: &Path| {
+        let listed = cluster.admin(&["lease", "list", path.to_str().unwrap()]);
+        listed.expect_ok("lease list").stdout.contains("hold")
+    };
+    let start = Instant::now();
+    for round in 0.. {
+        let own = a.join(format!("own-{round}"));
+        File::create(&own).unwrap().sync_all().unwrap();
+        let was_held = is_held(&own);
+        let passed = format!("spool/file-{round}");
+        fs::write(a.join(&passed), "passed").unwrap();
+        assert_eq!(fs::read(b.join(&passed)).unwrap(), b"passed");
+        if was_held && is_held(&own) {
+            break;
+        }
+        assert!(start.elapsed() < Duration::from_secs(40), "{round} rounds");
+        thread::sleep(Duration::from_millis(100));
+    }
+}
+
 #[test]
 fn a_mount_that_stands_still_loses_what_it_holds_and_nothing_else() {
     let mut cluster = DevCluster::up();
