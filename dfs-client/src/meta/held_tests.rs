@@ -329,8 +329,13 @@ impl World {
             let attributes = held.remove(0);
             let is_complete = self.clock % 3 != 0;
             let names = self.state.names(directory, None, 100).unwrap();
+            let Ok(Ok(NamespaceAnswer::Parent(parent))) = self.ask(session, NamespaceRead::Parent { inode: directory })
+            else {
+                panic!("a held directory has no parent");
+            };
             HeldDirectory {
                 directory: attributes,
+                parent,
                 names: if is_complete { names } else { files },
                 is_complete,
                 files: held,

@@ -21,6 +21,8 @@ pub struct HoldRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldDirectory {
     pub directory: Attributes,
+    /// The directory above it. Nobody else can move it away from there while it is held.
+    pub parent: InodeId,
     /// The names in the directory: all, or those of `files`.
     pub names: Vec<(ValidName, InodeId)>,
     pub is_complete: bool,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::hold::{HELD_TOGETHER, HeldDirectory, HoldRequest};
 use dfs_common::wire::meta::MetaResponse;
+use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
 use dfs_common::{InodeId, Result, ValidName};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
@@ -23,7 +24,7 @@ impl Shared {
     /// `None` if the session cannot hold the directory.
     async fn hold_existing(self: &Arc<Self>, request: HoldRequest, until: Instant) -> Result<Option<HeldDirectory>> {
         let HoldRequest { hold, directory, .. } = request;
-        if self.is_shared(hold.session, directory)? {
+        if self.is_shared(hold.session, directory)? || self.is_contested(hold.session, directory) {
             return Ok(None);
         }
         let mut files = Vec::new();
@@ -53,8 +54,15 @@ impl Shared {
             names.retain(|(_, inode)| held.contains(inode));
             names
         };
+        let above = [NamespaceRead::Parent { inode: directory }];
+        let above = self.state.read(hold.session, &above, StatFs::default());
+        // The hold may have been taken away already.
+        let Ok([Ok(NamespaceAnswer::Parent(parent))]) = above.as_deref() else {
+            return Ok(None);
+        };
         Ok(Some(HeldDirectory {
             directory: attributes,
+            parent: *parent,
             names,
             is_complete,
             files: held,

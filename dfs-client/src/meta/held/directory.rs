@@ -17,6 +17,8 @@ const PAUSE_MAX: u32 = 1_024;
 pub(super) struct Existing {
     /// Names that do not exist. `None`: the table has all names that do.
     pub(super) absent: Option<BTreeSet<ValidName>>,
+    /// The directory above it, if that is known.
+    pub(super) parent: Option<InodeId>,
     /// Answers to questions that were asked before this moment may be outdated.
     pub(super) since: u64,
     /// Files that were held together last.
@@ -64,6 +66,7 @@ impl Existing {
     pub(super) const fn new(absent: Option<BTreeSet<ValidName>>, since: u64) -> Self {
         Self {
             absent,
+            parent: None,
             since,
             together: 0,
             removed: 0,

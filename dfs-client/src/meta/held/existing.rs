@@ -140,10 +140,13 @@ impl Held {
         } else {
             Request::InVain
         };
+        // A change of this mount that overlaps with the request may have moved the directory.
+        let parent = Some(found.parent).filter(|&parent| self.is_untouched(parent));
         let existing = self
             .existing
             .entry(directory)
             .or_insert_with(|| Existing::new(None, since));
+        existing.parent = parent.or(existing.parent);
         if let Some((_, others)) = &missing.file {
             existing.asked(*others, together, request);
         }
@@ -163,8 +166,18 @@ impl Held {
             match known.iter().find(|(name, _)| *name == place) {
                 Some((_, Target::Inode(inode))) => self.drop_inode(*inode),
                 Some((_, Target::Nothing)) => {}
-                Some((_, Target::Unknown)) | None => self.drop_existing(),
+                Some((_, Target::Unknown)) | None => self.drop_existing_in(place.0),
             }
+        }
+    }
+
+    /// Drops the existing directories that may have their names in this one. Programs that work
+    /// elsewhere keep theirs.
+    fn drop_existing_in(&mut self, directory: InodeId) {
+        let is_within = |existing: &Existing| existing.parent.is_none_or(|parent| parent == directory);
+        let within = self.existing.iter().filter(|(_, existing)| is_within(existing));
+        for inode in within.map(|(&inode, _)| inode).collect::<Vec<_>>() {
+            self.drop_inode(inode);
         }
     }
 

@@ -181,6 +181,20 @@ fn what_depends_on_others_is_sent() {
     assert!(world.held.attributes(top).is_some());
 }
 
+#[test]
+fn a_removal_that_is_sent_costs_only_the_directories_that_it_may_concern() {
+    let mut world = World::new();
+    let (top, other) = (world.create(MKDIR, TOP, 0), world.create(MKDIR, TOP, 1));
+    let below = world.create(MKDIR, top, 0);
+    world.interfere(top, None);
+    world.hold_for(&op(CREATE, below, TOP, 1, 0o644));
+    assert!(world.held.attributes(below).is_some());
+    world.held.leave(&rmdir(other, 0), &[]);
+    assert!(world.held.attributes(below).is_some());
+    world.held.leave(&rmdir(top, 0), &[]);
+    assert!(world.held.attributes(below).is_none());
+}
+
 /// Handles of the inode and of its directories report the error.
 #[test]
 fn a_refused_change_is_an_error_of_what_it_was_about() {

@@ -160,8 +160,14 @@ impl Cluster {
         let is_complete = !directory.inode.0.is_multiple_of(3);
         let mut names = names();
         names.retain(|(_, inode)| is_complete || held.iter().any(|file| file.inode == *inode));
+        let above = [NamespaceRead::Parent { inode: directory.inode }];
+        let above = self.state.read(hold.session, &above, StatFs::default());
+        let Ok([Ok(NamespaceAnswer::Parent(parent))]) = above.as_deref() else {
+            return Ok(None);
+        };
         Ok(Some(HeldDirectory {
             directory,
+            parent: *parent,
             names,
             is_complete,
             files: held,
