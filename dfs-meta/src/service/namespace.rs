@@ -10,7 +10,7 @@ use dfs_common::wire::meta::{
     RESERVED_INODES, Run,
 };
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, READS_MAX};
-use dfs_common::{ErrorCode, Hold, InodeId, MetaId, Reason, Result, SessionId};
+use dfs_common::{ErrorCode, Hold, InodeId, MetaId, Reason, Result, SessionId, UserId};
 use dfs_lease::ReadMark;
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
@@ -18,6 +18,9 @@ use tokio::time::Instant;
 use super::caching::Made;
 use super::shared::{Shared, unexpected};
 use super::volumes;
+
+/// A user's request with more reads counts as long: each read may climb a thousand directories.
+const SHORT_USER_READS_MAX: usize = 2;
 
 /// Why a request about the namespace is refused before the state decides about it.
 #[derive(Debug, thiserror::Error)]
@@ -244,6 +247,17 @@ pub(super) async fn read(
     Ok(MetaResponse::Read(answers))
 }
 
+/// Whether these reads may take too long for the thread that answers heartbeats.
+fn is_long(shared: &Shared, session: SessionId, reads: &[NamespaceRead]) -> Result<bool> {
+    if reads.iter().any(NamespaceRead::is_long) {
+        return Ok(true);
+    }
+    if reads.len() <= SHORT_USER_READS_MAX || !shared.state.has_users() {
+        return Ok(false);
+    }
+    Ok(shared.state.owner_of(session)?.and_then(UserId::of).is_some())
+}
+
 /// Answers questions from one state. The mark is for leases on what the answers describe.
 async fn read_marked(
     shared: &Arc<Shared>,
@@ -254,7 +268,7 @@ async fn read_marked(
     if reads.len() > READS_MAX {
         return Err(Refusal::Reads(reads.len()).into());
     }
-    let is_long = reads.iter().any(NamespaceRead::is_long);
+    let is_long = is_long(shared, session, reads)?;
     let until = Instant::now() + time;
     let mut claims = Vec::new();
     loop {

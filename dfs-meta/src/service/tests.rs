@@ -37,6 +37,7 @@ use dfs_namespace::store::MemoryStore;
 
 mod audit;
 mod caching;
+mod greed;
 
 struct Hash;
 

@@ -1,6 +1,7 @@
 //! Requests of the cluster's users: what is checked before the namespace checks the rest, their
 //! capabilities, and the commands about users.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,10 @@ use super::caching::check_count;
 use super::request_error::RequestError;
 use super::sessions::{self, Mount};
 use super::shared::{Applied, Shared, unexpected};
+
+/// How long the checks of one request run before other tasks get the thread. One check may climb a
+/// thousand directories, and the same thread answers heartbeats.
+const YIELD_AFTER: Duration = Duration::from_millis(1);
 
 /// Why a client's request is refused.
 #[derive(Debug, thiserror::Error)]
@@ -122,7 +127,12 @@ async fn need(
     may: fn(&Capability) -> bool,
     until: Instant,
 ) -> Result<()> {
-    for &inode in inodes {
+    let mut resumed = Instant::now();
+    for inode in inodes.iter().copied().collect::<BTreeSet<_>>() {
+        if resumed.elapsed() >= YIELD_AFTER {
+            tokio::task::yield_now().await;
+            resumed = Instant::now();
+        }
         let capability = unobstructed(shared, until, || shared.state.capability(session, inode)).await?;
         if !may(&capability) {
             return Err(Refusal::NoRight { session, inode }.into());

@@ -1,0 +1,117 @@
+//! One client cannot stall the leader or its background tasks.
+
+use dfs_common::User;
+use dfs_common::wire::lease::{LeaseRun, WRITE_LEASES_TOGETHER, WriteLeaseRequest};
+use dfs_common::wire::namespace::READS_MAX;
+use dfs_namespace::command::{CommandKind, Outcome};
+
+use super::*;
+use crate::service::users;
+
+impl World {
+    /// A session of a user who owns what [`World::entry`] creates.
+    async fn user_session(&self) -> (NodeName, SessionId) {
+        let user = User {
+            name: "alice".parse().unwrap(),
+            roles: BTreeSet::new(),
+            uid: 5_000,
+            gid: 50,
+            groups: Vec::new(),
+            disabled: false,
+        };
+        let command = CommandKind::AddUser { user, secret: [3; 32] };
+        let Outcome::UserAdded(id) = self.shared.propose(command, LONG).await.unwrap() else {
+            panic!("no user");
+        };
+        let peer = NodeName::from(id.unwrap());
+        match self.call(peer, MetaRequest::OpenSession { label: "user".into() }).await {
+            MetaResponse::SessionOpened { session, .. } => (peer, session),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Applies a change that names an inode, without asking other sessions for their leases.
+    async fn entry(&self, session: SessionId, sequence: u64, op: NamespaceOp) -> InodeId {
+        let command = CommandKind::Change(ChangeRequest {
+            session,
+            sequence: SequenceNumber(sequence),
+            answered_below: SequenceNumber(sequence),
+            caller: Caller { uid: 5_000, gid: 50 },
+            op,
+            hold: None,
+            shown: None,
+        });
+        match self.shared.propose(command, LONG).await.unwrap() {
+            Outcome::Change(Ok(NamespaceChange::Entry { attributes, .. })) => attributes.inode,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// How often the check of a request for write leases lets other tasks run.
+    async fn yields(&self, (peer, session): (NodeName, SessionId), wanted: Vec<InodeId>) -> usize {
+        let request = MetaRequest::WriteLease(WriteLeaseRequest {
+            session,
+            run: LeaseRun::default(),
+            wanted,
+            returned: Vec::new(),
+        });
+        let mut check = Box::pin(users::check(&self.shared, peer, &request, LONG));
+        let mut polls = 0;
+        let counted = std::future::poll_fn(|context| {
+            polls += 1;
+            check.as_mut().poll(context)
+        });
+        counted.await.unwrap();
+        polls - 1
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_check_of_many_deep_files_lets_other_tasks_run_and_skips_duplicates() {
+    let world = World::start();
+    world.storage().await;
+    let host = world.session().await;
+    let mut parent = InodeId::ROOT;
+    for sequence in 1..=1_000 {
+        let (name, mode) = (name("deep"), 0o755.into());
+        let mkdir = NamespaceOp::Mkdir { parent, name, mode };
+        parent = world.entry(host, sequence, mkdir).await;
+    }
+    let mut files = Vec::new();
+    for sequence in 1_001..=1_128 {
+        let mut create = create_op(&sequence.to_string());
+        if let NamespaceOp::Create { parent: directory, .. } = &mut create {
+            *directory = parent;
+        }
+        files.push(world.entry(host, sequence, create).await);
+    }
+    let user = world.user_session().await;
+    let copies = vec![files[0]; WRITE_LEASES_TOGETHER];
+    assert!(world.yields(user, files).await > 1);
+    assert!(world.yields(user, copies).await <= 1);
+    world.stop().await;
+}
+
+#[test]
+fn many_reads_of_a_user_run_on_a_thread_that_may_block() {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_all().max_blocking_threads(1).build().unwrap();
+    runtime.block_on(async {
+        let world = World::start();
+        let (peer, session) = world.user_session().await;
+        let read = |count| {
+            let reads = vec![NamespaceRead::GetAttributes { inode: InodeId::ROOT }; count];
+            Box::pin(world.call(peer, MetaRequest::Read { session, reads }))
+        };
+        let (release, released) = std::sync::mpsc::sync_channel::<()>(0);
+        let occupant = tokio::task::spawn_blocking(move || released.recv_timeout(LONG));
+        assert!(matches!(read(1).await, MetaResponse::Read(_)));
+        assert!(!occupant.is_finished(), "one read needs no other thread");
+        let mut many = read(READS_MAX);
+        let early = tokio::time::timeout(Duration::from_millis(50), &mut many).await;
+        assert!(early.is_err(), "{early:?}");
+        drop(release);
+        assert!(matches!(many.await, MetaResponse::Read(answers) if answers.iter().all(Result::is_ok)));
+        world.stop().await;
+    });
+}
