@@ -1,6 +1,6 @@
 //! The requests that reach the owner of the leader's soft state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::wire::meta::{Heartbeat, KeepAlive, KeepAliveAnswer, MetaResponse};
 use dfs_common::{ChainId, Epoch, Incarnation, InodeId, NodeName, Result, SessionId, StorageId};
@@ -11,6 +11,14 @@ use super::leader::{Heard, Revision, SoftStatus};
 /// Requests that may wait for the owner. It answers each within microseconds, so a full queue means
 /// that the owner is stuck.
 pub(super) const QUEUE_MAX: usize = 4096;
+
+/// The answer to [`Ask::Purgeable`]. An inode that is in neither list is open.
+#[derive(Debug)]
+pub(super) struct Purgeable {
+    pub(super) ready: Vec<InodeId>,
+    /// Inodes that wait for reports of sessions or for heartbeats of storage nodes.
+    pub(super) undecided: BTreeSet<InodeId>,
+}
 
 /// Requests to the owner. If the owner drops the reply channel, the caller gets `NotLeader`.
 #[derive(Debug)]
@@ -40,7 +48,7 @@ pub(super) enum Ask {
     Sessions(oneshot::Sender<BTreeMap<SessionId, Heard>>),
     /// Which of these unlinked inodes can be purged: no live session can have them open, and no
     /// storage node serves an ended session that had.
-    Purgeable(Vec<InodeId>, oneshot::Sender<Vec<InodeId>>),
+    Purgeable(Vec<InodeId>, oneshot::Sender<Purgeable>),
     /// Whether every storage node knows all sessions that had ended at the first call. The first
     /// call passes `None`; its answer contains the revision for the following calls.
     Fenced(Option<Revision>, oneshot::Sender<(Revision, bool)>),

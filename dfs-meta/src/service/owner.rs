@@ -22,7 +22,7 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
-use super::ask::Ask;
+use super::ask::{Ask, Purgeable};
 use super::leader::{Fence, Leader, Leases, Moves, Quorum, Sessions, Trusted, stat_fs};
 use super::shared::{Applied, Shared};
 use super::tasks::Task;
@@ -315,14 +315,20 @@ impl Term {
         })
     }
 
-    fn purgeable(&mut self, shared: &Shared, routing: &RoutingTable, orphans: &[InodeId]) -> Vec<InodeId> {
+    fn purgeable(&mut self, shared: &Shared, routing: &RoutingTable, orphans: &[InodeId]) -> Purgeable {
         let now = shared.clock.now();
         let unused = self.leader.sessions.purgeable(now, orphans);
         let serving = self.leader.leases.may_serve(now, routing);
-        match self.list_sessions(shared) {
+        let ready = match self.list_sessions(shared) {
             Ok(()) => self.leader.fence.purgeable(&unused, &serving),
             Err(_) => Vec::new(),
+        };
+        let closed = orphans.iter().filter(|&&inode| !self.leader.sessions.is_open(inode));
+        let mut undecided: BTreeSet<InodeId> = closed.copied().collect();
+        for inode in &ready {
+            undecided.remove(inode);
         }
+        Purgeable { ready, undecided }
     }
 
     fn heartbeat(

@@ -86,7 +86,7 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn paths_of(&self, inodes: &[InodeId]) -> Result<Vec<Option<Vec<u8>>>>;
     fn data_owners(&self, data: &[DataId]) -> Result<Vec<Option<InodeId>>>;
     fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>>;
-    fn orphans(&self, limit: usize) -> Result<Vec<InodeId>>;
+    fn orphans(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<InodeId>>;
     fn counts(&self) -> Counts;
     fn health(&self) -> Result<HealthRow>;
     fn health_events(&self, from: u64, since: Timestamp) -> Result<HealthEvents>;
@@ -257,8 +257,8 @@ impl<S: Store> Applied for State<S> {
         Ok(Self::data_of(self, inodes)?)
     }
 
-    fn orphans(&self, limit: usize) -> Result<Vec<InodeId>> {
-        let orphans = Self::orphans(self, None, limit)?;
+    fn orphans(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<InodeId>> {
+        let orphans = Self::orphans(self, after, limit)?;
         Ok(orphans.into_iter().map(|orphan| orphan.inode).collect())
     }
 

@@ -415,6 +415,11 @@ impl Sessions {
         ready.map(|(&inode, _)| inode).collect()
     }
 
+    /// Whether a session has reported that it has the file open.
+    pub(in crate::service) fn is_open(&self, inode: InodeId) -> bool {
+        self.totals.holders.contains_key(&inode)
+    }
+
     /// Sessions that keep files removed long ago, with one such file each.
     pub(in crate::service) fn keepers(&self, now: Moment) -> BTreeMap<SessionId, InodeId> {
         let old = self.orphans.iter();

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, Result, RetryClass, SessionId};
+use dfs_common::{ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Result, RetryClass, SessionId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::Task;
-use crate::service::ask::Ask;
+use crate::service::ask::{Ask, Purgeable};
 use crate::service::request_error::RequestError;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
@@ -25,7 +25,7 @@ const EVERY: Duration = Duration::from_millis(250);
 /// Pause after a failure, to give time to chains that cannot remove chunks now.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Unlinked inodes that one round examines.
+/// Unlinked inodes in one scan. A round examines the first ones by number, and those of [`Window`].
 const SCAN_MAX: usize = 8192;
 
 /// Inodes in one request, so that a storage node finishes it well before the deadline.
@@ -74,15 +74,42 @@ impl Purged {
     }
 }
 
+/// Moves over the orphans that follow the first [`SCAN_MAX`], since those may stay open forever.
+///
+/// The owner forgets what it knows of an orphan that a round does not list. So the window stays
+/// until each orphan that it had at first is ready or known to be open.
+#[derive(Debug, Default)]
+struct Window {
+    /// It begins after this inode. `None`: right after the first scan.
+    after: Option<InodeId>,
+    /// The next value of `after`.
+    next: Option<InodeId>,
+    awaited: BTreeSet<InodeId>,
+}
+
+impl Window {
+    /// Takes the orphans that a round found in the window, and the owner's answer.
+    fn examined(&mut self, listed: &[InodeId], undecided: &BTreeSet<InodeId>) {
+        if self.awaited.is_empty() {
+            self.awaited = listed.iter().copied().collect();
+            self.next = listed.get(SCAN_MAX - 1).copied();
+        }
+        self.awaited.retain(|inode| undecided.contains(inode));
+        if self.awaited.is_empty() {
+            self.after = self.next;
+        }
+    }
+}
+
 impl Task for Purge {
     const NAME: &'static str = "purge";
 
     async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let work = async {
-            let mut purged = Purged::default();
+            let (mut purged, mut window) = (Purged::default(), Window::default());
             loop {
                 tokio::time::sleep(EVERY).await;
-                if let Err(e) = once(&shared, &mut purged).await {
+                if let Err(e) = once(&shared, &mut purged, &mut window).await {
                     if e.code != ErrorCode::NotLeader {
                         warn!(error = %e, "chunks of unlinked files could not be removed; tried again");
                     }
@@ -94,13 +121,26 @@ impl Task for Purge {
     }
 }
 
-async fn once(shared: &Arc<Shared>, purged: &mut Purged) -> Result<()> {
+/// The orphans that this round can purge.
+async fn find_ready(shared: &Shared, window: &mut Window) -> Result<Vec<InodeId>> {
+    let mut orphans = shared.blocking(|state| state.orphans(None, SCAN_MAX)).await?;
+    let mut later = Vec::new();
+    if let Some(&last) = orphans.get(SCAN_MAX - 1) {
+        let after = window.after.max(Some(last));
+        later = shared.blocking(move |state| state.orphans(after, SCAN_MAX)).await?;
+        orphans.extend(&later);
+    }
+    // An empty list is sent too, so that the owner forgets earlier orphans.
+    let Purgeable { ready, undecided } = shared.ask(|reply| Ask::Purgeable(orphans, reply)).await?;
+    window.examined(&later, &undecided);
+    Ok(ready)
+}
+
+async fn once(shared: &Arc<Shared>, purged: &mut Purged, window: &mut Window) -> Result<()> {
     if !shared.leads() {
         return Ok(());
     }
-    let orphans = shared.blocking(|state| state.orphans(SCAN_MAX)).await?;
-    // An empty list is sent too, so that the owner forgets earlier orphans.
-    let ready = shared.ask(|reply| Ask::Purgeable(orphans, reply)).await?;
+    let ready = find_ready(shared, window).await?;
     for inodes in ready.chunks(BATCH_MAX) {
         let files = inodes.to_vec();
         let data_ids = shared.blocking(move |state| state.data_of(&files)).await?;
@@ -193,6 +233,20 @@ async fn remove_on(shared: &Shared, chain: ChainId, data_ids: Vec<DataId>) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_window_waits_only_for_the_orphans_that_it_had_at_first() {
+        let full: Vec<InodeId> = (0..SCAN_MAX as u64).map(|number| InodeId(2 * number)).collect();
+        let mut window = Window::default();
+        window.examined(&full, &[InodeId(4)].into());
+        assert_eq!(window.after, None);
+        window.examined(&[InodeId(3), InodeId(4)], &[InodeId(3), InodeId(4)].into());
+        assert_eq!(window.after, None);
+        window.examined(&[InodeId(3), InodeId(4)], &[InodeId(3)].into());
+        assert_eq!(window.after, full.last().copied());
+        window.examined(&[InodeId(1 << 20)], &BTreeSet::new());
+        assert_eq!(window.after, None, "it begins again after the last orphan");
+    }
 
     #[test]
     fn purged_files_are_removed_once_more_when_their_capabilities_have_ended() {

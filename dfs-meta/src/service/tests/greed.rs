@@ -115,3 +115,43 @@ fn many_reads_of_a_user_run_on_a_thread_that_may_block() {
         world.stop().await;
     });
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removed_file_is_purged_behind_any_number_of_open_ones() {
+    // More than the two scans of one round.
+    const OPEN: u64 = 65 * 256;
+    let world = World::start();
+    world.storage().await;
+    let session = world.session().await;
+    let (mut sequence, mut report) = (0, 0);
+    let mut remove = async |files: u64, open: usize| {
+        let mut inodes = Vec::new();
+        for file in 0..files {
+            sequence += 1;
+            inodes.push(world.entry(session, sequence, create_op(&file.to_string())).await);
+        }
+        report += 1;
+        assert!(!world.report(session, report, report == 1, &inodes[..open], &[]).await);
+        for file in 0..files {
+            sequence += 1;
+            let (parent, name) = (InodeId::ROOT, name(&file.to_string()));
+            world
+                .change(session, sequence, NamespaceOp::Unlink { parent, name })
+                .await;
+        }
+        world.beat_all().await;
+    };
+    for _ in 0..OPEN / 64 {
+        remove(64, 64).await;
+    }
+    remove(1, 0).await;
+    let start = Instant::now();
+    while world.shared.state.counts().orphans > OPEN {
+        assert!(start.elapsed() < LONG, "not purged");
+        remove(0, 0).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    let removed: BTreeSet<u64> = world.chains.removed.lock().keys().map(|&(_, data)| data).collect();
+    assert_eq!((removed.len(), world.shared.state.counts().orphans), (1, OPEN));
+    world.stop().await;
+}
