@@ -271,6 +271,9 @@ impl Term {
                 let _ = reply.send(());
             }
             Ask::ExpiredSessions(reply) => {
+                if let Err(e) = self.list_sessions(shared) {
+                    warn!(error = %e, "cannot read the sessions, so only known ones expire");
+                }
                 let expired = if self.leader.leases.stood_still(now) {
                     Vec::new()
                 } else {
@@ -369,10 +372,19 @@ impl Term {
         }));
     }
 
-    /// Brings the fence up to date with the replicated state.
+    /// Brings the fence and the sessions up to date with the replicated state.
     fn list_sessions(&mut self, shared: &Shared) -> Result<()> {
         if self.listed != Some(shared.state.sessions_version()) {
             let (version, list) = shared.state.live_sessions()?;
+            // A request that is abandoned after its proposal never announces its session. That
+            // session must still expire, and count for its certificate.
+            for &session in &list.live {
+                if !self.leader.sessions.contains(session)
+                    && let Some(client) = shared.state.owner_of(session)?
+                {
+                    self.leader.sessions.opened(shared.clock.now(), client, session);
+                }
+            }
             self.leader.fence.learn(list);
             self.listed = Some(version);
         }

@@ -314,6 +314,10 @@ impl Sessions {
         self.live.iter().map(|(&id, session)| (id, heard(session))).collect()
     }
 
+    pub(in crate::service) fn contains(&self, session: SessionId) -> bool {
+        self.live.contains_key(&session)
+    }
+
     pub(in crate::service) fn len(&self) -> usize {
         self.live.len()
     }

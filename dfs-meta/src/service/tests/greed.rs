@@ -6,6 +6,7 @@ use dfs_common::wire::namespace::READS_MAX;
 use dfs_namespace::command::{CommandKind, Outcome};
 
 use super::*;
+use crate::service::ask::Ask;
 use crate::service::users;
 
 impl World {
@@ -153,5 +154,22 @@ async fn a_removed_file_is_purged_behind_any_number_of_open_ones() {
     }
     let removed: BTreeSet<u64> = world.chains.removed.lock().keys().map(|&(_, data)| data).collect();
     assert_eq!((removed.len(), world.shared.state.counts().orphans), (1, OPEN));
+    world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_whose_request_was_abandoned_gets_a_lease_that_can_expire() {
+    let world = World::start();
+    world.session().await;
+    // The request does no more than this if its caller gives up during the proposal.
+    let proposal = world
+        .shared
+        .propose(CommandKind::OpenSession { label: String::new() }, LONG);
+    let Outcome::SessionOpened(session) = asker::answering(CLIENT, proposal).await.unwrap() else {
+        panic!("no session");
+    };
+    assert_eq!(world.shared.ask(Ask::ExpiredSessions).await.unwrap(), []);
+    let leased = world.shared.ask(Ask::Sessions).await.unwrap();
+    assert_eq!(leased.get(&session).map(|heard| heard.client), Some(Some(CLIENT)));
     world.stop().await;
 }
