@@ -88,7 +88,10 @@ impl<S: Store> Applier<'_, S> {
         {
             return Err(error);
         }
-        self.audit.record_command(&self.rows, ask, kind, &outcome)?;
+        // Only `empty_trash` knows which of its entries existed.
+        if !matches!(kind, CommandKind::EmptyTrash(_)) {
+            self.audit.record_command(&self.rows, ask, kind, &outcome)?;
+        }
         self.rows.keep();
         Ok(outcome)
     }

@@ -29,20 +29,22 @@ impl<S: Store> Applier<'_, S> {
 
     pub(super) fn empty_trash(&mut self, entries: &[TrashId], ask: Ask) -> Result<Outcome, StoreError> {
         let done = Outcome::Administered(Ok(()));
+        let mut outcome = done.clone();
         let mut removed = Vec::new();
         for &id in entries {
             if self.rows.must_pause() {
-                // The command may never come again, so the audit trail gets this part now.
-                self.audit
-                    .record_command(&self.rows, ask, &CommandKind::EmptyTrash(removed), &done)?;
-                return Ok(Outcome::Paused);
+                outcome = Outcome::Paused;
+                break;
             }
             if self.rows.get(&keys::trash(id))?.is_some() {
                 ops::empty_trash(&mut self.rows, &mut self.counters, id, ask.0)?;
                 removed.push(id);
             }
         }
-        Ok(done)
+        // A paused command may never come again, so each round records what it has removed.
+        self.audit
+            .record_command(&self.rows, ask, &CommandKind::EmptyTrash(removed), &done)?;
+        Ok(outcome)
     }
 
     pub(super) fn purged(&mut self, inodes: &[InodeId], now: Timestamp) -> Result<Outcome, StoreError> {

@@ -14,7 +14,7 @@ use crate::testing::{CLUSTER, TestHash, name};
 const TOP: InodeId = InodeId::ROOT;
 
 /// All records, without their times.
-fn records(bench: &Bench) -> Vec<String> {
+pub(super) fn records(bench: &Bench) -> Vec<String> {
     let mut all = Vec::new();
     let mut next = 0;
     loop {

@@ -6,6 +6,7 @@ use dfs_common::wire::trash::TrashEntry;
 use dfs_common::{ErrorCode, InodeId, Timestamp, TrashId, TrashTime};
 
 use super::TOP;
+use super::audit::records;
 use crate::command::{CommandKind, Outcome};
 use crate::testing::{Bench, name};
 
@@ -184,4 +185,25 @@ fn what_leaves_the_trash_is_purged() {
     assert_eq!(bench.submit(CommandKind::Purged { inodes: vec![file] }), Outcome::Done);
     assert_eq!(bench.stat(file), Err(ErrorCode::StaleInode));
     assert_eq!(bench.state.counts().orphans, 0);
+}
+
+#[test]
+fn the_audit_trail_has_one_record_for_each_entry_that_left_the_trash() {
+    const FILES: usize = 4_200;
+    let mut bench = Bench::with_trash();
+    for _ in 0..FILES {
+        bench.create(TOP, "file").unwrap();
+        bench.unlink(TOP, "file").unwrap();
+    }
+    let mut entries = bench
+        .state
+        .outdated_trash(Timestamp::from_nanos(i64::MAX), FILES)
+        .unwrap();
+    let inode = InodeId(1 << 40);
+    entries.push(TrashId { inode, ..entries[0] });
+    assert_eq!(bench.submit(CommandKind::EmptyTrash(entries.clone())), Outcome::Paused);
+    bench.empty(entries.clone());
+    bench.empty(entries);
+    let records = records(&bench);
+    assert_eq!(records.iter().filter(|it| it.contains("empty-trash")).count(), FILES);
 }
