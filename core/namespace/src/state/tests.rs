@@ -12,6 +12,7 @@ mod locks;
 mod tokens;
 mod trash;
 mod volumes;
+mod xattrs;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
