@@ -26,7 +26,11 @@ pub fn change<S: Rows + ?Sized>(
         volumes::account(rows, counters, Cause::of_host(context.session, op))?;
         return Ok(change);
     };
-    Checker::new(&*rows, hasher, context.session, user).check_change(op)?;
+    let checker = Checker::new(&*rows, hasher, context.session, user);
+    let verdict = checker.check_change(op);
+    let levels = checker.climbed_levels();
+    rows.charge(levels);
+    verdict?;
     let mut change = ops::apply(&mut Transaction::new(rows, counters, hasher, context), op)?;
     volumes::account(rows, counters, Cause::Change(context.session))?;
     Checker::new(&*rows, hasher, context.session, user).show_change(&mut change)?;

@@ -21,6 +21,17 @@ const BY_POLICY: &str = "policy lww";
 /// least an hour. That is longer than a resync takes, with all its retries.
 const ASKED_AGAIN_NS: u64 = 3_600_000_000_000;
 
+/// Conflicts of one file that a round of the purge removes. A file may have any number.
+const FORGET_MAX: usize = 2_048;
+
+/// How many conflicts of a file were removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Forgotten {
+    All,
+    /// More may be left.
+    Part,
+}
+
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("there is no conflict {0}; see: dfs conflicts list")]
@@ -67,7 +78,8 @@ pub(crate) fn diverged<S: Rows + ?Sized>(
     let same = |known: &Divergence| {
         (known.chunk, known.node, known.theirs.last()) == (divergence.chunk, divergence.node, divergence.theirs.last())
     };
-    let known = of_inode(rows, inode)?.into_iter().find(|known| same(&known.divergence));
+    let all = of_inode(rows, inode, usize::MAX)?;
+    let known = all.into_iter().find(|known| same(&known.divergence));
     // Whoever unlinked the file wants neither version, unless it may come back from the trash.
     let is_unlinked = rows.get(&keys::orphan(inode))?.is_some();
     if known.is_none() && (divergence.blocks.is_empty() || is_unlinked) {
@@ -212,19 +224,23 @@ pub(crate) fn forget<S: Rows + ?Sized>(
     counters: &mut Counters,
     inode: InodeId,
     now: Timestamp,
-) -> Result<(), StoreError> {
-    let conflicts = of_inode(rows, inode)?;
+) -> Result<Forgotten, StoreError> {
+    let conflicts = of_inode(rows, inode, FORGET_MAX)?;
     if conflicts.is_empty() {
-        return Ok(());
+        return Ok(Forgotten::All);
     }
     let row = store::get::<InodeRow, _>(rows, &keys::inode(inode))?;
-    for conflict in conflicts {
+    for conflict in &conflicts {
         rows.delete(keys::conflict(inode, conflict.id));
         if let Some(row) = row.as_ref().filter(|_| !conflict.state.is_resolved()) {
             orphan_keeper(rows, counters, row, conflict.id, now)?;
         }
     }
-    Ok(())
+    Ok(if conflicts.len() < FORGET_MAX {
+        Forgotten::All
+    } else {
+        Forgotten::Part
+    })
 }
 
 /// The blocks of the other version have a data id of their own. An unlinked file with the
@@ -259,9 +275,13 @@ fn orphan_keeper<S: Rows + ?Sized>(
     Ok(())
 }
 
-fn of_inode<S: Rows + ?Sized>(rows: &Overlay<'_, S>, inode: InodeId) -> Result<Vec<Conflict>, StoreError> {
+fn of_inode<S: Rows + ?Sized>(
+    rows: &Overlay<'_, S>,
+    inode: InodeId,
+    limit: usize,
+) -> Result<Vec<Conflict>, StoreError> {
     let (from, to) = keys::conflicts(inode);
-    let found = rows.scan(&from, &to, usize::MAX)?;
+    let found = rows.scan(&from, &to, limit)?;
     found.iter().map(|(key, value)| store::decode(key, value)).collect()
 }
 
@@ -274,7 +294,7 @@ fn put<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, conflict: &Conflict) -> Resu
 /// Removes the oldest resolved conflicts, except those that a storage node may still ask about. A
 /// time far in the future comes from a wrong clock, and counts as old.
 fn prune<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: InodeId, now: Timestamp) -> Result<(), StoreError> {
-    let resolved: Vec<ConflictId> = of_inode(rows, inode)?
+    let resolved: Vec<ConflictId> = of_inode(rows, inode, usize::MAX)?
         .iter()
         .filter(|conflict| conflict.state.is_resolved())
         .filter(|conflict| now.nanos.abs_diff(conflict.found_at.nanos) > ASKED_AGAIN_NS)

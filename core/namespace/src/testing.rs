@@ -7,6 +7,8 @@
     reason = "a test fails by panicking"
 )]
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{
     Attributes, Caller, DirectoryEntry, FileKind, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp,
@@ -20,7 +22,7 @@ use dfs_common::{
 use crate::command::{ClusterEvent, Command, CommandKind, Outcome};
 use crate::name_hash::NameHash;
 use crate::state::State;
-use crate::store::{MemoryStore, Row, Store, StoreError};
+use crate::store::{Batch, MemoryStore, Row, Rows, Store, StoreError};
 
 pub const CLUSTER: ClusterId = ClusterId([7; 16]);
 pub const ROOT: Caller = Caller { uid: 0, gid: 0 };
@@ -48,6 +50,47 @@ pub struct BadHash;
 impl NameHash for BadHash {
     fn hash(&self, _: InodeId, name: &[u8]) -> [u8; 16] {
         [name.last().copied().unwrap_or(0) & 1; 16]
+    }
+}
+
+/// The bound that docs/THREATS.md states, in rows that are read or written.
+pub const ROWS_MAX: usize = 40_000;
+
+/// A store in memory that counts the rows that are read or written.
+#[derive(Debug, Default)]
+pub struct Counting {
+    store: MemoryStore,
+    rows: AtomicUsize,
+}
+
+impl Counting {
+    /// The count since the last call.
+    pub fn take_rows(&self) -> usize {
+        self.rows.swap(0, Ordering::Relaxed)
+    }
+}
+
+impl Rows for Counting {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.rows.fetch_add(1, Ordering::Relaxed);
+        self.store.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
+        let rows = self.store.scan(from, to, limit)?;
+        self.rows.fetch_add(rows.len(), Ordering::Relaxed);
+        Ok(rows)
+    }
+}
+
+impl Store for Counting {
+    fn commit(&self, batch: Batch) -> Result<(), StoreError> {
+        self.rows.fetch_add(batch.len(), Ordering::Relaxed);
+        self.store.commit(batch)
+    }
+
+    fn clear(&self) -> Result<(), StoreError> {
+        self.store.clear()
     }
 }
 

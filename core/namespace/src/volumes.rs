@@ -8,7 +8,7 @@
 //! which files may grow. Lengths that it reports use it up. Invariant: usage and allowances
 //! together are within the limit, unless the limit was lowered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::{ErrorCode, InodeId, Reason, SessionId, VolumeId, VolumeLimits, VolumeUsage};
@@ -165,10 +165,11 @@ fn set_allowance<S: Rows + ?Sized>(
 }
 
 /// The sum over all sessions. Few write to one volume at a time.
-fn allowances<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<u64, StoreError> {
+fn allowances<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, volume: VolumeId) -> Result<u64, StoreError> {
     let (from, to) = keys::allowances(volume);
     let mut sum = 0_u64;
     for (key, value) in rows.scan(&from, &to, usize::MAX)? {
+        rows.charge(1);
         sum = sum.saturating_add(store::decode::<u64>(&key, &value)?);
     }
     Ok(sum)
@@ -209,15 +210,18 @@ pub(crate) fn allow<S: Rows + ?Sized>(
     Ok(needed + extra)
 }
 
-/// Removes the allowances of a session that has ended.
-pub(crate) fn forget_session<S: Rows + ?Sized>(
+/// Removes the allowances of sessions that have ended, with one scan for all of them.
+pub(crate) fn forget_sessions<S: Rows + ?Sized>(
     rows: &mut Overlay<'_, S>,
-    session: SessionId,
+    sessions: &BTreeSet<SessionId>,
 ) -> Result<(), StoreError> {
+    if sessions.is_empty() {
+        return Ok(());
+    }
     let (from, to) = (keys::allowances(VolumeId(0)).0, keys::allowances(VolumeId(u32::MAX)).1);
     // There are only as many rows as sessions that write now.
     for (key, _) in rows.scan(&from, &to, usize::MAX)? {
-        if keys::second_id(&key) == Some(session.0) {
+        if keys::second_id(&key).is_some_and(|id| sessions.contains(&SessionId(id))) {
             rows.delete(key);
         }
     }

@@ -12,6 +12,7 @@ mod changes;
 mod reads;
 mod refusal;
 
+use std::cell::Cell;
 use std::fmt;
 
 use dfs_common::access::Reason;
@@ -50,6 +51,7 @@ pub(crate) struct Checker<'a, R: Rows + ?Sized> {
     session: SessionId,
     user: &'a User,
     scope: Option<Scope>,
+    climbed_levels: Cell<usize>,
 }
 
 impl<R: Rows + ?Sized> fmt::Debug for Checker<'_, R> {
@@ -66,7 +68,17 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
             session,
             user: &actor.user,
             scope: actor.scope,
+            climbed_levels: Cell::new(0),
         }
+    }
+
+    /// How many directories its checks have climbed. Each costs up to three rows.
+    pub(crate) fn climbed_levels(&self) -> usize {
+        self.climbed_levels.get()
+    }
+
+    fn climb(&self) {
+        self.climbed_levels.set(self.climbed_levels.get() + 1);
     }
 
     /// The inode as the session may see it. If another session holds it, that is an obstacle: that
@@ -153,6 +165,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
         let mut passed = None;
         for _ in 0..DEPTH_MAX {
             let Some(directory) = above else { return Ok(None) };
+            self.climb();
             let Some(row) = row(directory)? else {
                 // The directory was removed, so nobody knows whom it let through.
                 return Ok((!self.owns(&first)).then_some(directory));
@@ -176,6 +189,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
                 Some(at) if at == scope.directory => return Ok(true),
                 Some(InodeId::ROOT) | None => return Ok(false),
                 Some(inode) => {
+                    self.climb();
                     let row: Option<InodeRow> = store::get(self.rows, &keys::inode(inode))?;
                     at = row.and_then(|row| row.above());
                 }

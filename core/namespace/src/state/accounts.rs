@@ -1,5 +1,7 @@
 //! Commands about sessions, users, their tokens and their volumes.
 
+use std::collections::BTreeSet;
+
 use dfs_common::{
     Error, ErrorCode, InodeId, NodeName, Role, SequenceNumber, SessionId, Timestamp, TokenId, TokenRequest, User,
     UserId, VolumeId, VolumeLimits,
@@ -62,23 +64,27 @@ impl<S: Store> Applier<'_, S> {
     }
 
     pub(super) fn end_sessions(&mut self, sessions: &[SessionId], ask: Ask) -> Result<Outcome, StoreError> {
+        let mut outcome = Outcome::Done;
+        let mut ended = BTreeSet::new();
         for &session in sessions {
             if self.rows.must_pause() {
-                return Ok(Outcome::Paused);
+                outcome = Outcome::Paused;
+                break;
             }
-            self.end_session(session, ask)?;
+            if self.rows.get(&keys::session(session))?.is_some() {
+                self.end_session(session, ask)?;
+                ended.insert(session);
+            }
         }
-        Ok(Outcome::Done)
+        volumes::forget_sessions(&mut self.rows, &ended)?;
+        Ok(outcome)
     }
 
+    /// It never pauses: after a change of leader, nobody would release the remaining locks.
     fn end_session(&mut self, session: SessionId, ask: Ask) -> Result<(), StoreError> {
-        if self.rows.get(&keys::session(session))?.is_none() {
-            return Ok(());
-        }
         self.rows.delete(keys::session(session));
         self.rows.delete(keys::hold(session));
         ops::end_locks(&mut self.rows, session)?;
-        volumes::forget_session(&mut self.rows, session)?;
         let (from, to) = keys::answers(session);
         // At most MAX_CHANGES_IN_FLIGHT, a limit that `change` enforces.
         for (key, _) in self.rows.scan(&from, &to, usize::MAX)? {

@@ -7,6 +7,7 @@ use dfs_common::{ChunkId, Hold, InodeId, StorageId, Timestamp, TrashId};
 use super::applier::{Applier, Ask};
 use super::rows::SessionRow;
 use crate::command::{CommandKind, Outcome};
+use crate::conflicts::Forgotten;
 use crate::obstacle::Growing;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::forget_orphan;
@@ -55,7 +56,10 @@ impl<S: Store> Applier<'_, S> {
             if self.rows.get(&keys::orphan(inode))?.is_none() {
                 continue;
             }
-            conflicts::forget(&mut self.rows, &mut self.counters, inode, now)?;
+            // The file stays an orphan until its last conflict is gone, so any leader finishes it.
+            if conflicts::forget(&mut self.rows, &mut self.counters, inode, now)? == Forgotten::Part {
+                return Ok(Outcome::Paused);
+            }
             self.retire_data(inode)?;
             forget_orphan(&mut self.rows, inode)?;
             self.counters.orphans -= 1;

@@ -23,7 +23,8 @@ pub(crate) type Parents = FxHashMap<InodeId, InodeId>;
 const PARENTS_MAX: usize = 1 << 18;
 
 /// A command that works through a list pauses when it has taken this many steps. A step is a row
-/// that is written or deleted, or a level that a rename climbs.
+/// that is written or deleted, a level that a rename or the check of a user climbs, or an allowance
+/// that is added up.
 const STEPS_MAX: usize = 8_192;
 
 /// Reads through two layers of pending rows; see the module documentation.
@@ -71,6 +72,11 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
 
     pub(crate) const fn begin_command(&mut self) {
         self.steps = 0;
+    }
+
+    /// Counts work that writes no row. The count must depend only on the rows and the command.
+    pub(crate) const fn charge(&mut self, steps: usize) {
+        self.steps += steps;
     }
 
     /// Whether the present command must leave the rest of its list for later.

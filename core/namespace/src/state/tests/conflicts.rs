@@ -13,7 +13,7 @@ use crate::command::{CommandKind, Outcome};
 use crate::state::Paths;
 use crate::testing::{Bench, key, name};
 
-fn divergence(inode: InodeId, counter: u64, blocks: &[(u32, u32)]) -> Divergence {
+pub(super) fn divergence(inode: InodeId, counter: u64, blocks: &[(u32, u32)]) -> Divergence {
     let version = |epoch, counter| ChunkVersion {
         epoch: Epoch(epoch),
         counter,

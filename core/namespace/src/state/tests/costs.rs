@@ -1,57 +1,28 @@
 //! No command may hold up the others for long, whatever a user has prepared for it.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
+use dfs_common::conflict::{Conflict, ConflictId, Resolution, Verdict};
+use dfs_common::lock::MAX_LOCKED_FILES;
+use dfs_common::policy::ConflictPolicy;
 use dfs_common::wire::meta::{MAX_CHANGES_IN_FLIGHT, MAX_CHANGES_TOGETHER};
 use dfs_common::wire::namespace::{NamespaceOp, RenameMode, XattrMode};
-use dfs_common::{ErrorCode, InodeId, SequenceNumber};
+use dfs_common::{ErrorCode, InodeId, LockKind, PolicyChange, SequenceNumber, SessionId, VolumeId, VolumeLimits};
 
 use super::TOP;
+use super::access::user;
+use super::conflicts::divergence;
+use super::locks::lock;
 use crate::command::{CommandKind, Outcome};
-use crate::store::{Batch, MemoryStore, Row, Rows, Store, StoreError};
-use crate::testing::{Bench, export, name};
-
-/// The bound that docs/THREATS.md states, in rows that are read or written.
-const ROWS_MAX: usize = 40_000;
-
-#[derive(Debug, Default)]
-struct Counting {
-    store: MemoryStore,
-    rows: AtomicUsize,
-}
-
-impl Rows for Counting {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.rows.fetch_add(1, Ordering::Relaxed);
-        self.store.get(key)
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
-        let rows = self.store.scan(from, to, limit)?;
-        self.rows.fetch_add(rows.len(), Ordering::Relaxed);
-        Ok(rows)
-    }
-}
-
-impl Store for Counting {
-    fn commit(&self, batch: Batch) -> Result<(), StoreError> {
-        self.rows.fetch_add(batch.len(), Ordering::Relaxed);
-        self.store.commit(batch)
-    }
-
-    fn clear(&self) -> Result<(), StoreError> {
-        self.store.clear()
-    }
-}
+use crate::store::{self, Batch, Rows, Store, StoreError, keys};
+use crate::testing::{Bench, Counting, ROWS_MAX, USER, export, name};
 
 /// Proposes a command until it is done, as the leader does. Returns its outcome, and the rows of
 /// each round.
 fn finish(bench: &mut Bench<Counting>, command: &CommandKind) -> (Outcome, Vec<usize>) {
     let mut rounds = Vec::new();
     loop {
-        bench.state.store().rows.store(0, Ordering::Relaxed);
+        bench.state.store().take_rows();
         let outcome = bench.submit(command.clone());
-        let rows = bench.state.store().rows.load(Ordering::Relaxed);
+        let rows = bench.state.store().take_rows();
         rounds.push(rows);
         assert!(rows <= ROWS_MAX && rounds.len() < 100, "{rounds:?}");
         if outcome != Outcome::Paused {
@@ -149,4 +120,149 @@ fn sessions_full_of_answers_end_in_rounds() {
         },
     );
     assert_eq!(bench.state.counts().sessions, 1);
+}
+
+fn open_session(bench: &mut Bench<Counting>) -> SessionId {
+    match bench.submit(CommandKind::OpenSession { label: String::new() }) {
+        Outcome::SessionOpened(session) => session,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Finishes the largest batch of changes, and checks that all succeed.
+fn finish_changes(bench: &mut Bench<Counting>, op: impl Fn(usize) -> NamespaceOp) {
+    let answered_below = SequenceNumber(bench.sequence);
+    let changes = (0..MAX_CHANGES_TOGETHER).map(|number| {
+        let mut request = bench.request(op(number));
+        request.answered_below = answered_below;
+        request
+    });
+    let command = CommandKind::Changes(changes.collect());
+    let (outcome, _) = finish(bench, &command);
+    assert!(
+        matches!(&outcome, Outcome::Changes(answers) if answers.iter().flatten().count() == MAX_CHANGES_TOGETHER),
+        "{outcome:?}"
+    );
+}
+
+fn mkdir(parent: InodeId, number: usize) -> NamespaceOp {
+    let (name, mode) = (name(&number.to_string()), 0o755.into());
+    NamespaceOp::Mkdir { parent, name, mode }
+}
+
+fn count(bench: &Bench<Counting>, (from, to): (Vec<u8>, Vec<u8>)) -> usize {
+    bench.state.store().scan(&from, &to, usize::MAX).unwrap().len()
+}
+
+#[test]
+fn a_users_changes_in_a_deep_directory_are_checked_in_rounds() {
+    let mut bench = Bench::over(Counting::default());
+    bench.caller = USER;
+    let bottom = (0..1_000).fold(TOP, |at, _| bench.mkdir(at, "deep").unwrap().inode);
+    let (mut user, secret) = (user("alice", &[]), [3; 32]);
+    user.uid = USER.uid;
+    let Outcome::UserAdded(Ok(user)) = bench.submit(CommandKind::AddUser { user, secret }) else {
+        panic!("no user");
+    };
+    let (label, token) = (String::new(), None);
+    let Outcome::SessionOpened(session) = bench.submit(CommandKind::OpenUserSession { label, user, token }) else {
+        panic!("no session");
+    };
+    (bench.session, bench.sequence) = (session, 0);
+    finish_changes(&mut bench, |number| mkdir(bottom, number));
+}
+
+/// A volume in which as many sessions as one certificate may have hold an allowance.
+fn crowded_volume(bench: &mut Bench<Counting>) -> (InodeId, Vec<SessionId>) {
+    let directory = bench.mkdir(TOP, "volume").unwrap().inode;
+    let limits = VolumeLimits::default();
+    bench.submit(CommandKind::SetVolume { directory, limits });
+    let sessions: Vec<_> = (0..4_096).map(|_| open_session(bench)).collect();
+    // As commands, these would take quadratic time.
+    let mut batch = Batch::default();
+    for &session in &sessions {
+        batch.put(
+            keys::allowance(VolumeId::FIRST, session),
+            store::encode(&1_u64).unwrap(),
+        );
+    }
+    bench.state.store().commit(batch).unwrap();
+    (directory, sessions)
+}
+
+#[test]
+fn sessions_that_end_together_read_the_allowances_once() {
+    let mut bench = Bench::over(Counting::default());
+    let (_, mut sessions) = crowded_volume(&mut bench);
+    let others = sessions.split_off(256);
+    finish(&mut bench, &CommandKind::EndSessions { sessions });
+    assert_eq!(count(&bench, keys::allowances(VolumeId::FIRST)), others.len());
+}
+
+#[test]
+fn changes_in_a_volume_with_many_allowances_are_made_in_rounds() {
+    let mut bench = Bench::over(Counting::default());
+    let (directory, _) = crowded_volume(&mut bench);
+    finish_changes(&mut bench, |number| mkdir(directory, number));
+}
+
+#[test]
+fn sessions_full_of_locks_end_in_rounds() {
+    let mut bench = Bench::over(Counting::default());
+    let sessions = [(); 3].map(|()| {
+        let session = open_session(&mut bench);
+        (bench.session, bench.sequence) = (session, 0);
+        for number in 0..MAX_LOCKED_FILES {
+            let inode = bench.fifo(TOP, &format!("{session}-{number}")).unwrap().inode;
+            let (lock, waits) = (lock(session, (0, 0), LockKind::Exclusive), false);
+            bench.change(NamespaceOp::Lock { inode, lock, waits }).unwrap();
+        }
+        session
+    });
+    let sessions = sessions.into();
+    finish(&mut bench, &CommandKind::EndSessions { sessions });
+    assert_eq!(count(&bench, (vec![b'k'], vec![b'l' + 1])), 0);
+}
+
+#[test]
+fn a_file_full_of_conflicts_is_purged_in_rounds() {
+    const CONFLICTS: u64 = 12_000;
+    let mut bench = Bench::over(Counting::default());
+    let inode = bench.create(TOP, "file").unwrap().inode;
+    let change = PolicyChange {
+        conflict: Some(ConflictPolicy::KeepBoth),
+        ..PolicyChange::default()
+    };
+    bench.change(NamespaceOp::SetPolicy { inode, change }).unwrap();
+    let diverged = CommandKind::Diverged(divergence(inode, 5, &[(0, 1)]));
+    let Outcome::Verdict(Verdict::Keep(conflict)) = bench.submit(diverged.clone()) else {
+        panic!("no conflict");
+    };
+    let first: Conflict = store::get(bench.state.store(), &keys::conflict(inode, conflict))
+        .unwrap()
+        .unwrap();
+    // As commands, these would take quadratic time.
+    let mut batch = Batch::default();
+    for id in (0..CONFLICTS).map(|number| ConflictId(1_000_000 + number)) {
+        let copy = Conflict { id, ..first.clone() };
+        batch.put(keys::conflict(inode, id), store::encode(&copy).unwrap());
+    }
+    bench.state.store().commit(batch).unwrap();
+    finish(&mut bench, &diverged);
+    let resolve = CommandKind::ResolveConflict {
+        inode,
+        conflict,
+        how: Resolution::Current,
+        by: String::new(),
+    };
+    assert_eq!(finish(&mut bench, &resolve).0, Outcome::Administered(Ok(())));
+    bench.unlink(TOP, "file").unwrap();
+    finish(&mut bench, &CommandKind::Purged { inodes: vec![inode] });
+    assert_eq!(count(&bench, keys::conflicts(inode)), 0);
+
+    let orphans = bench.state.orphans(None, usize::MAX).unwrap();
+    assert_eq!(orphans.len() as u64, CONFLICTS + 1, "one for each other version");
+    let inodes = orphans.iter().map(|orphan| orphan.inode).collect();
+    finish(&mut bench, &CommandKind::Purged { inodes });
+    assert_eq!(bench.state.counts().orphans, 0);
 }

@@ -10,7 +10,7 @@ use crate::command::{CommandKind, Outcome};
 use crate::store::{Rows, keys};
 use crate::testing::{Bench, key};
 
-fn lock(session: SessionId, (first, last): (u64, u64), kind: LockKind) -> FileLock {
+pub(super) fn lock(session: SessionId, (first, last): (u64, u64), kind: LockKind) -> FileLock {
     FileLock {
         owner: LockOwner {
             session,
