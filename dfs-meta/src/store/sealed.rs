@@ -275,57 +275,114 @@ mod tests {
         assert!(error.detail.contains("do not add up"), "{error}");
     }
 
-    /// sled writes a log and cuts it off at a damaged record, unless a start has already read it
-    /// back. So damage may return an older state, which consensus brings up to date, but never a
-    /// state that did not exist.
-    #[test]
-    fn a_flipped_bit_changes_no_row_unnoticed() {
-        // They fit into one segment of sled, so that no flip hits the padding between two.
-        const COMMITS: u32 = 100;
-        const PLACES: usize = 40;
-        let directory = tempfile::tempdir().unwrap();
-        let written = directory.path().join("written");
-        let value = |commit: u32| [commit.to_be_bytes(); 40].concat();
-        let store = SledStore::open(&written, Plain).unwrap();
-        for commit in 1..=COMMITS {
-            let (key, value) = (commit.to_be_bytes(), value(commit));
-            store
-                .commit(batch(&[(&key, Some(&value)), (b"last", Some(&value))]))
-                .unwrap();
+    /// Bits that are flipped in turn, spread evenly over the file.
+    const PLACES: usize = 40;
+
+    fn value(commit: u32) -> Vec<u8> {
+        [commit.to_be_bytes(); 40].concat()
+    }
+
+    /// A closed store. Each of its commits has added one row and replaced another.
+    struct Written(tempfile::TempDir);
+
+    impl Written {
+        fn new(commits: u32) -> Self {
+            let directory = tempfile::tempdir().unwrap();
+            let store = SledStore::open(directory.path(), Plain).unwrap();
+            for commit in 1..=commits {
+                let (key, value) = (commit.to_be_bytes(), value(commit));
+                store
+                    .commit(batch(&[(&key, Some(&value)), (b"last", Some(&value))]))
+                    .unwrap();
+            }
+            store.flush().unwrap();
+            drop(store);
+            Self(directory)
         }
-        store.flush().unwrap();
-        drop(store);
-        // Opens a copy with one flipped bit, and returns its last commit.
-        let damaged = |name: String, place: usize| {
-            let copy = directory.path().join(name);
-            std::fs::create_dir_all(copy.join("0")).unwrap();
-            for entry in std::fs::read_dir(written.join("0")).unwrap().map(Result::unwrap) {
+
+        fn read_back(&self) {
+            drop(SledStore::open(self.0.path(), Plain).unwrap());
+        }
+
+        /// Opens a damaged copy, checks that it has exactly the rows of some commit, and returns
+        /// that commit. `None`: it does not open.
+        fn damaged(&self, damage: impl FnOnce(&mut [u8])) -> Option<u32> {
+            let directory = tempfile::tempdir().unwrap();
+            let copy = directory.path().join("0");
+            std::fs::create_dir(&copy).unwrap();
+            for entry in std::fs::read_dir(self.0.path().join("0")).unwrap().map(Result::unwrap) {
                 if entry.path().is_file() {
-                    std::fs::copy(entry.path(), copy.join("0").join(entry.file_name())).unwrap();
+                    std::fs::copy(entry.path(), copy.join(entry.file_name())).unwrap();
                 }
             }
-            let database = copy.join("0").join("db");
-            let mut bytes = std::fs::read(&database).unwrap();
-            let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
-            bytes[end * place / PLACES] ^= 0x10;
-            std::fs::write(&database, bytes).unwrap();
-            let rows = SledStore::open(&copy, Plain).ok()?.scan(&[], &[0xff], 1_000).unwrap();
+            let mut bytes = std::fs::read(copy.join("db")).unwrap();
+            damage(&mut bytes);
+            std::fs::write(copy.join("db"), bytes).unwrap();
+            let store = SledStore::open(directory.path(), Plain).ok()?;
+            let rows = store.scan(&[], &[0xff], 1_000).unwrap();
             let last = rows.len().saturating_sub(1) as u32;
             let mut expected: Vec<Row> = (1..=last)
                 .map(|commit| (commit.to_be_bytes().to_vec(), value(commit)))
                 .collect();
             expected.extend((last > 0).then(|| (b"last".to_vec(), value(last))));
-            assert!(rows == expected, "place {place}: {last} commits");
+            assert!(rows == expected, "{last} commits");
             Some(last)
-        };
-        let older = (0..PLACES).filter_map(|place| damaged(format!("new-{place}"), place));
-        assert!(older.max() < Some(COMMITS));
-        drop(SledStore::open(&written, Plain).unwrap());
-        let read_back: Vec<_> = (0..PLACES)
-            .map(|place| damaged(format!("old-{place}"), place))
-            .collect();
+        }
+
+        fn flip_each_place(&self) -> Vec<Option<u32>> {
+            let flip = |place: usize| {
+                self.damaged(|bytes| {
+                    let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
+                    bytes[end * place / PLACES] ^= 0x10;
+                })
+            };
+            (0..PLACES).map(flip).collect()
+        }
+
+        /// Flips a bit in every copy of the row that this commit added.
+        fn flip_row(&self, commit: u32) -> Option<u32> {
+            let value = value(commit);
+            self.damaged(|bytes| {
+                let windows = bytes.windows(value.len()).enumerate();
+                let copies: Vec<usize> = windows.filter(|(_, it)| *it == value).map(|(at, _)| at).collect();
+                assert!(!copies.is_empty());
+                for at in copies {
+                    bytes[at + value.len() / 2] ^= 0x10;
+                }
+            })
+        }
+    }
+
+    /// sled writes a log and cuts it off at a damaged record, unless a start has already read it
+    /// back. So damage may return an older state, which consensus brings up to date, but never a
+    /// state that did not exist.
+    #[test]
+    fn a_flipped_bit_changes_no_row_unnoticed() {
+        // They fit into one segment of sled.
+        const COMMITS: u32 = 100;
+        let written = Written::new(COMMITS);
+        assert!(written.flip_each_place().into_iter().flatten().max() < Some(COMMITS));
+        written.read_back();
+        let read_back = written.flip_each_place();
         assert!(read_back.contains(&None), "nothing was noticed");
         assert!(read_back.iter().flatten().all(|&last| last == COMMITS), "{read_back:?}");
+    }
+
+    /// In a log of several segments, sled skips the rest of a damaged one and goes on with the
+    /// next. If later records have replaced all that it skips, no row is lost. So only a flip in a
+    /// live row must be noticed.
+    #[test]
+    fn a_flipped_bit_in_an_earlier_segment_changes_no_row_unnoticed() {
+        const COMMITS: u32 = 600;
+        const HIT: u32 = COMMITS / 2;
+        let written = Written::new(COMMITS);
+        let fresh = written.flip_each_place();
+        assert!(fresh.iter().any(|&last| last != Some(COMMITS)), "nothing was noticed");
+        assert!(written.flip_row(HIT) < Some(HIT));
+        written.read_back();
+        let read_back = written.flip_each_place();
+        assert!(read_back.iter().flatten().all(|&last| last == COMMITS), "{read_back:?}");
+        assert_eq!(written.flip_row(HIT), None);
     }
 
     #[test]
