@@ -24,13 +24,25 @@ pub const fn without_privileges(mode: u32) -> u32 {
     }
 }
 
-/// The mode after a change of attributes. chown(2) by an unprivileged caller clears privileges,
-/// unless the caller sets the mode explicitly.
-pub fn mode_after(mode: u32, kind: FileKind, caller: Caller, set: &SetAttributes) -> u32 {
+/// Whether a file loses its privileges when this caller truncates it, extends it or punches a hole.
+pub const fn drops_privileges(caller: Caller) -> bool {
+    caller.uid != 0
+}
+
+/// Whether the caller may give another name to an inode with this mode and owner. As with the
+/// `protected_hardlinks` of Linux, nobody else can keep a privileged program after its owner has
+/// replaced it.
+pub const fn may_link((mode, uid): (u32, u32), caller: Caller) -> bool {
+    caller.uid == 0 || caller.uid == uid || without_privileges(mode) == mode
+}
+
+/// The mode after a change of attributes. chown(2) clears privileges, also for root, unless the
+/// caller sets the mode explicitly: the old owner may have set them a moment before.
+pub fn mode_after(mode: u32, kind: FileKind, set: &SetAttributes) -> u32 {
     let changes_owner = set.uid.is_some() || set.gid.is_some();
     match set.mode {
         Some(mode) => mode & MODE_BITS,
-        None if changes_owner && caller.uid != 0 && kind != FileKind::Directory => without_privileges(mode),
+        None if changes_owner && kind != FileKind::Directory => without_privileges(mode),
         None => mode,
     }
 }

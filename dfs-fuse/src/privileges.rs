@@ -110,9 +110,9 @@ pub(crate) async fn remove_capability(client: &Client, inode: InodeId) -> Result
     }
 }
 
-/// The mode without setuid and setgid; `None` if a write or chown changes nothing. Setgid without
+/// The mode without setuid and setgid; `None` if a write changes nothing. Setgid without
 /// group execute means mandatory locking, not privilege, and stays.
-pub(crate) fn without_privileges(attributes: &Attributes) -> Option<u32> {
+fn without_privileges(attributes: &Attributes) -> Option<u32> {
     if attributes.kind != FileKind::Regular {
         return None;
     }

@@ -519,14 +519,15 @@ fn attributes_are_set_and_ctime_moves() {
     assert_eq!([now.mtime, now.ctime], [bench.now(); 2]);
     assert!(now.change > change);
     assert_eq!(bench.set(GONE, set), Err(ErrorCode::StaleInode));
-    // Root's chown keeps the setuid and setgid bits; a user's clears them.
+    // chown clears the setuid and setgid bits, whoever calls it.
     let owner = SetAttributes {
         uid: Some(1000),
         gid: Some(100),
         ..SetAttributes::default()
     };
-    assert_eq!(bench.set(file.inode, owner).unwrap().mode, 0o6755);
+    assert_eq!(bench.set(file.inode, owner).unwrap().mode, 0o755);
     bench.caller = USER;
+    bench.chmod(file.inode, 0o6755);
     assert_eq!(bench.set(file.inode, owner).unwrap().mode, 0o755);
     bench.chmod(file.inode, 0o6745);
     assert_eq!(
@@ -810,6 +811,64 @@ fn a_write_without_privileges_takes_a_capability_away() {
         })
         .unwrap();
     assert!(!bench.stat(inode).unwrap().has_xattrs, "no byte is left over");
+}
+
+#[test]
+fn a_cut_by_another_user_than_root_takes_privileges_away() {
+    let hole = CutKind::Hole { start: 0, end: 1 };
+    for kind in [CutKind::Truncation { length_bytes: 0 }, hole, CutKind::Garbage] {
+        for caller in [ROOT, USER] {
+            let mut bench = Bench::new();
+            let inode = bench.create(TOP, "program").unwrap().inode;
+            let grant = |bench: &mut Bench| {
+                bench.caller = ROOT;
+                bench.chmod(inode, 0o6777);
+                let name = "security.capability";
+                bench.set_xattr(inode, name, b"value", XattrMode::Either).unwrap();
+                bench.caller = caller;
+            };
+            let privileges = |it: &Attributes| (it.mode, it.has_xattrs);
+            let kept = (0o6777, true);
+            let after = if caller == ROOT { kept } else { (0o777, false) };
+
+            grant(&mut bench);
+            let begin = NamespaceOp::BeginCut {
+                inode,
+                kind,
+                mtime: None,
+                only_in: None,
+            };
+            bench.change(begin).unwrap();
+            let begun = bench.stat(inode).unwrap();
+            let expected = if kind == CutKind::Garbage { kept } else { after };
+            assert_eq!(privileges(&begun), expected, "{kind:?} by {caller:?}");
+
+            grant(&mut bench);
+            let ended = bench.set_length(inode, 0, begun.file.unwrap().cut).unwrap();
+            assert_eq!(privileges(&ended), after, "{kind:?} by {caller:?}");
+        }
+    }
+}
+
+#[test]
+fn only_the_owner_and_root_link_to_a_privileged_program() {
+    let mut bench = Bench::new();
+    let roots = bench.create(TOP, "root's").unwrap().inode;
+    for (mode, expected) in [
+        (0o4777, Err(ErrorCode::NotPermitted)),
+        (0o2777, Err(ErrorCode::NotPermitted)),
+        (0o2767, Ok(2)),
+    ] {
+        bench.caller = ROOT;
+        bench.chmod(roots, mode);
+        bench.caller = USER;
+        assert_eq!(bench.link(roots, TOP, "kept").map(|it| it.nlink), expected, "{mode:o}");
+    }
+    let mine = bench.create(TOP, "mine").unwrap().inode;
+    bench.chmod(mine, 0o6755);
+    assert!(bench.link(mine, TOP, "by the owner").is_ok());
+    bench.caller = ROOT;
+    assert!(bench.link(mine, TOP, "by root").is_ok());
 }
 
 #[test]

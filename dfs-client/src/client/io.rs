@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::wire::namespace::Attributes;
+use dfs_common::wire::namespace::{Attributes, Caller};
 use dfs_common::{FileHandleId, Result};
 use tokio::time::Instant;
 
@@ -78,7 +78,13 @@ impl Client {
     /// # Errors
     /// [`NoSpace`](dfs_common::ErrorCode::NoSpace) if the cluster has less free space than that
     /// now. No space is reserved for the file.
-    pub async fn allocate(&self, handle: FileHandleId, (offset, bytes): (u64, u64), how: Allocation) -> Result<()> {
+    pub async fn allocate(
+        &self,
+        caller: Caller,
+        handle: FileHandleId,
+        (offset, bytes): (u64, u64),
+        how: Allocation,
+    ) -> Result<()> {
         let handle = self.mount().leased_handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
@@ -97,7 +103,7 @@ impl Client {
         }
         detached(async move {
             let _used = mount.using(&file);
-            mount.grow_to(&file, end, mount.deadline()).await
+            mount.grow_to(&file, caller, end, mount.deadline()).await
         })
         .await
     }
@@ -107,14 +113,14 @@ impl Client {
     ///
     /// # Errors
     /// As for [`Client::fsync`]. A part of the range may be zeros already.
-    pub async fn punch(&self, handle: FileHandleId, (offset, bytes): (u64, u64)) -> Result<()> {
+    pub async fn punch(&self, caller: Caller, handle: FileHandleId, (offset, bytes): (u64, u64)) -> Result<()> {
         let handle = self.mount().leased_handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
         let range = offset..offset.saturating_add(bytes);
         detached(async move {
             let _used = mount.using(&file);
-            mount.punch(&file, range).await
+            mount.punch(&file, caller, range).await
         })
         .await
     }

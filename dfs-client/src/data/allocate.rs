@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use dfs_common::wire::namespace::Caller;
 use dfs_common::{ErrorCode, Result};
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
@@ -13,7 +14,6 @@ use tokio::time::Instant;
 use super::reason::Reason;
 use super::state::FileState;
 use super::waiting::timeout;
-use crate::meta::SYSTEM;
 use crate::mount::Mount;
 
 /// What happens to the length of a file that is shorter than the allocated range.
@@ -29,6 +29,7 @@ impl Mount {
     pub(crate) fn grow_to<'a>(
         self: &'a Arc<Self>,
         file: &'a Arc<FileState>,
+        caller: Caller,
         length: u64,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<()>> {
@@ -44,12 +45,12 @@ impl Mount {
             let _turn = self.turn(file, "fallocate", deadline).await?;
             self.commit_lengths(file, deadline).await?;
             let is_done = || file.inner.lock().attributes.length_bytes >= length;
-            while !is_done() && self.extend_held(file, SYSTEM, length, deadline).await?.is_none() {
+            while !is_done() && self.extend_held(file, caller, length, deadline).await?.is_none() {
                 self.clear_end(file, deadline).await?;
                 if is_done() {
                     break;
                 }
-                match self.extend(file, SYSTEM, length, deadline).await {
+                match self.extend(file, caller, length, deadline).await {
                     Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
                         self.refresh(file, deadline).await?;
                     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
-use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
+use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
 use dfs_common::wire::storage::Mutation;
 use dfs_common::{BlockIndex, ChunkIndex, CutEpoch, CutKind, ErrorCode, Result};
 use dfs_net::BoxFuture;
@@ -24,7 +24,6 @@ use super::reason::Reason;
 use super::state::FileState;
 use super::waiting::{join_all, timeout};
 use super::writer::unexpected_change;
-use crate::meta::SYSTEM;
 use crate::mount::Mount;
 use crate::options::SyncScope;
 
@@ -41,10 +40,11 @@ impl Mount {
     pub(crate) fn punch<'a>(
         self: &'a Arc<Self>,
         file: &'a Arc<FileState>,
+        caller: Caller,
         range: ByteRange,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let outcome = self.punch_all(file, range).await;
+            let outcome = self.punch_all(file, caller, range).await;
             let length = {
                 let mut inner = file.inner.lock();
                 // The kernel drops the pages of the range only after a success.
@@ -56,17 +56,23 @@ impl Mount {
         })
     }
 
-    async fn punch_all(self: &Arc<Self>, file: &Arc<FileState>, range: ByteRange) -> Result<()> {
+    async fn punch_all(self: &Arc<Self>, file: &Arc<FileState>, caller: Caller, range: ByteRange) -> Result<()> {
         let mut at = range.start;
         // Others may use the file between the steps, and each step has its own deadline.
         while at < range.end {
-            at = self.punch_some(file, at..range.end, self.deadline()).await?;
+            at = self.punch_some(file, caller, at..range.end, self.deadline()).await?;
         }
         Ok(())
     }
 
     /// Punches the beginning of the range, and returns where the rest begins.
-    async fn punch_some(self: &Arc<Self>, file: &Arc<FileState>, range: ByteRange, deadline: Instant) -> Result<u64> {
+    async fn punch_some(
+        self: &Arc<Self>,
+        file: &Arc<FileState>,
+        caller: Caller,
+        range: ByteRange,
+        deadline: Instant,
+    ) -> Result<u64> {
         let _alone = timeout(deadline, file.gate.write(), || {
             format!(
                 "fallocate of inode {}: earlier writes to it have not finished",
@@ -87,7 +93,7 @@ impl Mount {
             // A chain may have lost something since the sync.
             let keeps_writes = file.inner.lock().kept.entries().next().is_some();
             if !keeps_writes || planted::is(Bug::HoleRefilled) {
-                match self.punch_in_cut(file, range.clone(), deadline).await {
+                match self.punch_in_cut(file, caller, range.clone(), deadline).await {
                     // Another mount has truncated the file.
                     Err(error) if error.code == ErrorCode::StaleCut => {}
                     outcome => return outcome,
@@ -101,7 +107,13 @@ impl Mount {
 
     /// Punches the hole in a truncation epoch of its own, so that no write of another mount is in
     /// flight: even a mount that has just created the file can lose its hold at any time.
-    async fn punch_in_cut(self: &Arc<Self>, file: &Arc<FileState>, range: ByteRange, deadline: Instant) -> Result<u64> {
+    async fn punch_in_cut(
+        self: &Arc<Self>,
+        file: &Arc<FileState>,
+        caller: Caller,
+        range: ByteRange,
+        deadline: Instant,
+    ) -> Result<u64> {
         let (length, known) = {
             let inner = file.inner.lock();
             (inner.attributes.length_bytes, inner.cut())
@@ -121,7 +133,7 @@ impl Mount {
             mtime: None,
             only_in: Some(known),
         };
-        let NamespaceChange::CutBegun { attributes, .. } = self.session.change(SYSTEM, begin, deadline).await? else {
+        let NamespaceChange::CutBegun { attributes, .. } = self.session.change(caller, begin, deadline).await? else {
             return Err(unexpected_change(file.inode));
         };
         let length = attributes.length_bytes;
@@ -136,7 +148,7 @@ impl Mount {
         let punched = self.punch_chunks(file, range.start..next, cut, deadline).await;
         // Also after an error. Readers must notice that the file has changed.
         let end = (length, self.session.file_clock.now());
-        let ended = self.set_cut_length(file, SYSTEM, end, cut, deadline).await;
+        let ended = self.set_cut_length(file, caller, end, cut, deadline).await;
         punched.and(ended)?;
         Ok(if next < length { next } else { range.end })
     }

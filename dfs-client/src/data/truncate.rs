@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::inode_rules::drops_privileges;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp, WriteCommit};
@@ -199,7 +200,7 @@ impl Mount {
         let commit = WriteCommit {
             extend_to_bytes: Some(length),
             mtime: Some(self.session.file_clock.now()),
-            clear_suid: false,
+            clear_suid: drops_privileges(caller),
             growing: false,
             cut: file.inner.lock().cut(),
             sparse: true,

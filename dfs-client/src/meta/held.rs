@@ -453,7 +453,7 @@ impl Held {
             NamespaceOp::Symlink { parent, name, target } => self.symlink(setting, caller, (*parent, name), target),
             NamespaceOp::Unlink { parent, name } => self.unlink(setting, (*parent, name)),
             NamespaceOp::Rmdir { parent, name } => self.rmdir(setting, (*parent, name)),
-            NamespaceOp::Link { inode, parent, name } => self.link(setting, *inode, (*parent, name)),
+            NamespaceOp::Link { inode, parent, name } => self.link(setting, caller, *inode, (*parent, name)),
             NamespaceOp::Rename {
                 parent,
                 name,
@@ -462,7 +462,7 @@ impl Held {
                 mode,
             } => self.rename(setting, (*parent, name), (*new_parent, new_name), *mode),
             NamespaceOp::SetAttributes { inode, set, commit } => {
-                self.set_attributes(setting, caller, *inode, (set, commit.as_ref()))
+                self.set_attributes(setting, *inode, (set, commit.as_ref()))
             }
             NamespaceOp::CommitWrite { inode, commit } => self.commit_write(setting, *inode, commit),
             NamespaceOp::SetLength {
@@ -470,7 +470,7 @@ impl Held {
                 length_bytes,
                 mtime,
                 cut: None,
-            } => self.extend(setting, *inode, *length_bytes, *mtime),
+            } => self.extend(setting, caller, *inode, *length_bytes, *mtime),
             _ => Err(Outcome::NotHere),
         };
         match made {

@@ -11,7 +11,7 @@ use fuser::{AccessFlags, ReplyAttr, ReplyEmpty, ReplyStatfs, Request};
 use super::{Asker, Handlers};
 use crate::convert::{self, attr_with_room};
 use crate::operation::Operation;
-use crate::privileges::{self, SetIdBits};
+use crate::privileges::SetIdBits;
 use crate::requests::Subject;
 use crate::stat::StatReply;
 
@@ -77,12 +77,12 @@ impl Handlers {
         let owner_changes = set.uid.is_some() || set.gid.is_some();
         let subject = Subject::changing(request, Operation::Setattr, inode);
         let work = async move {
-            // With FUSE_HANDLE_KILLPRIV_V2 the file system must clear setuid and setgid itself: on
-            // every change of owner, and on a truncation that the kernel flags.
+            // With FUSE_HANDLE_KILLPRIV_V2 the file system must clear setuid and setgid itself. The
+            // group does that with every change of owner, and with a truncation by another user
+            // than root. The kernel also flags a truncation by a root without CAP_FSETID.
             if owner_changes {
                 let attributes = client.attributes(inode).await?;
                 (set.uid, set.gid) = convert::owner_there(&attributes, (set.uid, set.gid));
-                set.mode = set.mode.or_else(|| privileges::without_privileges(&attributes));
             } else if set_id_bits == SetIdBits::Clear && privileged.contains(inode) {
                 privileged.clear(&client, inode).await?;
             }

@@ -149,17 +149,18 @@ impl Handlers {
             Allocation::Grow
         };
         let (client, privileged) = (self.client.clone(), Arc::clone(&self.answers.privileged));
-        let drops_privileges = convert::caller(request).uid != 0 && privileged.contains(inode);
+        let caller = convert::caller(request);
+        let drops_privileges = caller.uid != 0 && privileged.contains(inode);
         let subject = Subject::changing(request, Operation::Fallocate, inode);
         let work = async move {
             if drops_privileges {
                 privileged.clear(&client, inode).await?;
             }
             if allocates {
-                client.allocate(handle, range, how).await?;
+                client.allocate(caller, handle, range, how).await?;
             }
             if clears {
-                client.punch(handle, range).await?;
+                client.punch(caller, handle, range).await?;
             }
             Ok(())
         };

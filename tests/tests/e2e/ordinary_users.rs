@@ -7,7 +7,7 @@ use dfs_tests::{DevCluster, run_in, shell};
 
 /// Root runs this; the children run as nobody. Prints "ok" at the end.
 const WORK: &str = r#"
-import os, sys, time
+import ctypes, os, sys, time
 first, second = sys.argv[1], sys.argv[2]
 
 def as_nobody(work):
@@ -48,6 +48,37 @@ for mount in (first, second):
 os.chmod(first + path, 0o6777)
 as_nobody(lambda: os.posix_fallocate(os.open(first + path, os.O_RDWR), 0, 100))
 assert os.stat(first + path).st_mode & 0o7777 == 0o777, oct(os.stat(first + path).st_mode)
+
+# And so does every other change of the content through a descriptor that was opened before.
+libc = ctypes.CDLL(None, use_errno=True)
+libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64]
+def fallocate(file, mode, offset, length):
+    assert libc.fallocate(file, mode, offset, length) == 0, ctypes.get_errno()
+KEEP_SIZE, PUNCH_HOLE = 1, 2
+changes = {
+    "shorten": lambda file: os.ftruncate(file, 4),
+    "extend": lambda file: os.ftruncate(file, 100),
+    "punch": lambda file: fallocate(file, KEEP_SIZE | PUNCH_HOLE, 2, 4),
+    "allocate": lambda file: fallocate(file, 0, 0, 100),
+}
+modes = {}
+for name, change in changes.items():
+    with open(f"{first}/{name}", "wb") as file:
+        file.write(b"program!")
+    os.chmod(f"{first}/{name}", 0o666)
+    file = os.open(f"{second}/{name}", os.O_WRONLY)
+    os.chmod(f"{first}/{name}", 0o4777)
+    as_nobody(lambda: change(file))
+    os.close(file)
+    modes[name] = {oct(os.stat(f"{mount}/{name}").st_mode & 0o7777) for mount in (first, second)}
+assert all(seen == {"0o777"} for seen in modes.values()), modes
+
+# Root's chown does not make a program of somebody else setuid root.
+os.chown(first + path, 65534, 65534)
+as_nobody(lambda: os.chmod(second + path, 0o4777))
+os.chown(first + path, 0, 0)
+for mount in (first, second):
+    assert os.stat(mount + path).st_mode & 0o7777 == 0o777, oct(os.stat(mount + path).st_mode)
 
 # Who may write a file may not weaken what keeps it.
 def weaken():

@@ -34,7 +34,7 @@ pub(crate) fn set_attributes<S: Rows + ?Sized>(
     }
     let before = (row.mode, row.uid, row.gid);
     let now = tx.now();
-    row.mode = mode_after(row.mode, row.kind(), tx.caller(), set);
+    row.mode = mode_after(row.mode, row.kind(), set);
     if set.mode.is_some() {
         acl::follow_mode(tx, inode, &mut row)?;
     }

@@ -5,7 +5,7 @@
 //! written in that epoch, or at the end of a cut, which has removed whatever its chunks had beyond
 //! its end.
 
-use dfs_common::inode_rules::{is_stale, length_limit_bytes, without_privileges};
+use dfs_common::inode_rules::{drops_privileges, is_stale, length_limit_bytes, without_privileges};
 use dfs_common::wire::namespace::{NamespaceChange, WriteCommit};
 use dfs_common::{ActorId, CutEpoch, CutKind, ErrorCode, InodeId, LastCuts, Timestamp};
 
@@ -50,6 +50,9 @@ pub(crate) fn begin_cut<S: Rows + ?Sized>(
     } else {
         row.change += 1;
     }
+    if kind != CutKind::Garbage && drops_privileges(tx.caller()) {
+        clear_privileges(tx, inode, &mut row)?;
+    }
     row.growing = false;
     let attributes = tx.put_and_show(inode, &row)?;
     Ok(NamespaceChange::CutBegun {
@@ -83,6 +86,10 @@ pub(crate) fn set_length<S: Rows + ?Sized>(
     write_to(tx, inode, &mut row, mtime, |_| length)?;
     if grows {
         note_holes(&mut row, Holes::Possible);
+    }
+    // Also at the end of a cut: the owner may have set the bits since its beginning.
+    if drops_privileges(tx.caller()) {
+        clear_privileges(tx, inode, &mut row)?;
     }
     row.growing = false;
     let attributes = tx.put_and_show(inode, &row)?;
@@ -125,8 +132,7 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
         write_to(tx, inode, row, commit.mtime, |length| length.max(grows_to))?;
     }
     if commit.clear_suid {
-        row.mode = without_privileges(row.mode);
-        drop_capability(tx, inode, row)?;
+        clear_privileges(tx, inode, row)?;
     }
     if commit.sparse && !commit.is_bare() {
         note_holes(row, Holes::Possible);
@@ -140,6 +146,16 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
         _ => false,
     };
     Ok(())
+}
+
+/// Clears setuid, setgid and the capability. A mount may not know yet that the file has them.
+fn clear_privileges<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    inode: InodeId,
+    row: &mut InodeRow,
+) -> OpResult<()> {
+    row.mode = without_privileges(row.mode);
+    drop_capability(tx, inode, row)
 }
 
 /// Sets the length of a file that was left growing to what its chunks show, unless another request

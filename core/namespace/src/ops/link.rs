@@ -1,5 +1,6 @@
 //! Gives an inode another name.
 
+use dfs_common::inode_rules::may_link;
 use dfs_common::units::LINK_MAX;
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{ErrorCode, InodeId, ValidName};
@@ -35,6 +36,9 @@ pub(crate) fn link<S: Rows + ?Sized>(
     }
     if row.is_directory() {
         return Err(ErrorCode::NotPermitted.into());
+    }
+    if !may_link((row.mode, row.uid), tx.caller()) {
+        return Err(Refusal::PrivilegesOfOther(inode).into());
     }
     if row.nlink >= LINK_MAX {
         return Err(Refusal::TooManyNames(inode).into());

@@ -1,6 +1,8 @@
 //! Changes attributes and lengths of held inodes.
 
-use dfs_common::inode_rules::{is_stale, length_limit_bytes, mode_after, time_after, without_privileges};
+use dfs_common::inode_rules::{
+    drops_privileges, is_stale, length_limit_bytes, mode_after, time_after, without_privileges,
+};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, SetAttributes, WriteCommit};
 use dfs_common::{ActorId, InodeId, Timestamp};
 
@@ -10,13 +12,12 @@ impl Held {
     pub(super) fn set_attributes(
         &mut self,
         setting: Setting<'_>,
-        caller: Caller,
         inode: InodeId,
         (set, commit): (&SetAttributes, Option<&WriteCommit>),
     ) -> Made {
         self.edit(setting, inode, |attributes| {
             commit.is_none_or(|commit| commit_to(attributes, setting, commit))
-                && set_attributes(attributes, setting.now, caller, set)
+                && set_attributes(attributes, setting.now, set)
         })
     }
 
@@ -28,6 +29,7 @@ impl Held {
     pub(super) fn extend(
         &mut self,
         setting: Setting<'_>,
+        caller: Caller,
         inode: InodeId,
         length_bytes: u64,
         mtime: Option<Timestamp>,
@@ -39,6 +41,9 @@ impl Held {
                 && write_to(attributes, setting, mtime, |_| length_bytes);
             if done && length_bytes > before {
                 set_sparse(attributes);
+            }
+            if done && drops_privileges(caller) {
+                attributes.mode = without_privileges(attributes.mode);
             }
             done
         })
@@ -61,8 +66,8 @@ impl Held {
     }
 }
 
-fn set_attributes(attributes: &mut Attributes, now: Timestamp, caller: Caller, set: &SetAttributes) -> bool {
-    attributes.mode = mode_after(attributes.mode, attributes.kind, caller, set);
+fn set_attributes(attributes: &mut Attributes, now: Timestamp, set: &SetAttributes) -> bool {
+    attributes.mode = mode_after(attributes.mode, attributes.kind, set);
     attributes.uid = set.uid.unwrap_or(attributes.uid);
     attributes.gid = set.gid.unwrap_or(attributes.gid);
     attributes.atime = time_after(attributes.atime, set.atime, now);

@@ -6,9 +6,9 @@
 //! last close the group keeps such a file, because every report of this mount lists it. Afterwards
 //! the group purges it, and the table must not answer for it any more.
 
-use dfs_common::inode_rules::check_replacement;
+use dfs_common::inode_rules::{check_replacement, may_link};
 use dfs_common::units::{DIRECTORY_ENTRY_BYTES, LINK_MAX};
-use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceChange, RenameMode};
+use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NamespaceChange, RenameMode};
 use dfs_common::{ErrorCode, InodeId, Timestamp};
 
 use super::{Foreseen, Held, Made, Outcome, Place, Setting, touch};
@@ -46,7 +46,7 @@ impl Held {
         Ok(Foreseen::new(setting, NamespaceChange::Removed { inode, nlink }, None))
     }
 
-    pub(super) fn link(&mut self, setting: Setting<'_>, inode: InodeId, place: Place<'_>) -> Made {
+    pub(super) fn link(&mut self, setting: Setting<'_>, caller: Caller, inode: InodeId, place: Place<'_>) -> Made {
         self.directory(place.0)?;
         if self.find(place)?.is_some() {
             return Err(ErrorCode::Exists.into());
@@ -56,7 +56,7 @@ impl Held {
         if linked.nlink == 0 {
             return Err(ErrorCode::NotFound.into());
         }
-        if linked.kind == FileKind::Directory {
+        if linked.kind == FileKind::Directory || !may_link((linked.mode, linked.uid), caller) {
             return Err(ErrorCode::NotPermitted.into());
         }
         if linked.nlink >= LINK_MAX {

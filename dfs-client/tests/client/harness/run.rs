@@ -826,7 +826,7 @@ impl Run {
             file.touched_by(grip.mount);
             file.hole_begins(grip.mount, began, at, u64::from(len))
         });
-        let punched = grip.client.punch(grip.handle, (at, u64::from(len))).await;
+        let punched = grip.client.punch(ROOT, grip.handle, (at, u64::from(len))).await;
         let now = self.tick();
         match punched {
             Ok(()) => {
