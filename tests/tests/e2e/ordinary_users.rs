@@ -81,15 +81,22 @@ for mount in (first, second):
     assert os.stat(mount + path).st_mode & 0o7777 == 0o777, oct(os.stat(mount + path).st_mode)
 
 # Who may write a file may not weaken what keeps it.
-def weaken():
+def weaken(path):
     for name in ("write_level", "read_level", "conflict"):
         try:
             os.setxattr(first + path, "user.dfs." + name, b"ONE" if name != "conflict" else b"lww")
         except PermissionError:
             continue
         raise AssertionError(name)
-as_nobody(weaken)
+as_nobody(lambda: weaken(path))
 os.setxattr(first + path, "user.dfs.write_level", b"ALL")
+
+# The same for a directory, whose policy new files inherit. Its owner may.
+os.mkdir(first + "/shared")
+os.chmod(first + "/shared", 0o777)
+as_nobody(lambda: weaken("/shared"))
+os.chown(first + "/shared", 65534, 65534)
+as_nobody(lambda: os.setxattr(first + "/shared", "user.dfs.write_level", b"ALL"))
 
 # Attributes of the administrator are not listed, as on other file systems.
 os.setxattr(first + path, "trusted.secret", b"1")
