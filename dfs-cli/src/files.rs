@@ -1,6 +1,6 @@
 //! Small files, written completely or not at all.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,9 @@ pub(crate) fn replace(path: &Path, content: &str) -> anyhow::Result<()> {
         .ok_or_else(|| anyhow!("{} has no directory", path.display()))?;
     let temporary = path.with_extension("new");
     let write = || -> std::io::Result<()> {
-        let mut file = File::create(&temporary)?;
+        // A symlink that somebody has put there must not be followed.
+        let _ = fs::remove_file(&temporary);
+        let mut file = File::create_new(&temporary)?;
         file.write_all(content.as_bytes())?;
         file.sync_all()?;
         fs::rename(&temporary, path)?;
@@ -40,19 +42,25 @@ pub(crate) fn make_private_directory(path: &Path) -> anyhow::Result<()> {
     make_directory(path)?;
     let named = || format!("data directory {}", path.display());
     let found = fs::metadata(path).with_context(named)?;
-    let (owner, me) = (found.uid(), rustix::process::geteuid().as_raw());
-    if owner != me {
-        return Err(anyhow!(
-            "{} belongs to user {owner}, and this process runs as user {me}; change its owner, or choose another directory",
-            named()
-        ));
-    }
+    check_owner(path, &found)?;
     let mode = found.mode() & 0o7777;
     if mode & 0o077 != 0 {
         tracing::warn!("{} was open to others (mode {mode:o}); it is 700 now", named());
         fs::set_permissions(path, fs::Permissions::from_mode(0o700)).with_context(named)?;
     }
     Ok(())
+}
+
+/// Refuses a data directory of another user, who could change its contents.
+pub(crate) fn check_owner(path: &Path, found: &Metadata) -> anyhow::Result<()> {
+    let (owner, me) = (found.uid(), rustix::process::geteuid().as_raw());
+    if owner == me {
+        return Ok(());
+    }
+    Err(anyhow!(
+        "data directory {} belongs to user {owner}, and this process runs as user {me}; change its owner, or choose another directory",
+        path.display()
+    ))
 }
 
 /// A directory of the user according to the XDG rules: `$VARIABLE/dfs/dev`, or else
@@ -112,5 +120,16 @@ mod tests {
         fs::remove_file(&path).unwrap();
         fs::create_dir(scratch.path().join("lost+found")).unwrap();
         assert!(is_empty(scratch.path()).unwrap());
+    }
+
+    #[test]
+    fn a_planted_symlink_is_not_followed() {
+        let scratch = tempfile::tempdir().unwrap();
+        let (path, victim) = (scratch.path().join("a.toml"), scratch.path().join("victim"));
+        fs::write(&victim, "precious").unwrap();
+        std::os::unix::fs::symlink(&victim, path.with_extension("new")).unwrap();
+        replace(&path, "one").unwrap();
+        assert_eq!(fs::read_to_string(&victim).unwrap(), "precious");
+        assert_eq!(fs::read_to_string(&path).unwrap(), "one");
     }
 }

@@ -43,6 +43,10 @@ const DEFAULT_STORAGE: u32 = 3;
 
 pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, meta: Option<u32>, storage: Option<u32>) -> Outcome {
     let directory = std::path::absolute(data.unwrap_or_else(known::default_directory))?;
+    // Other errors are reported below.
+    if let Ok(found) = fs::metadata(&directory) {
+        files::check_owner(&directory, &found)?;
+    }
     let existing = directory.join(CLUSTER_FILE).exists();
     if existing {
         let cluster = DevCluster::open(&directory)?;

@@ -48,6 +48,19 @@ fn mount_points_are_checked_before_anything_starts() {
 }
 
 #[test]
+fn a_data_directory_of_another_user_is_refused() {
+    let scratch = scratch();
+    let data = scratch.path().join("data");
+    fs::create_dir(&data).unwrap();
+    std::os::unix::fs::chown(&data, Some(65534), None).unwrap();
+    // Without a mount point no cluster is left running if the directory is accepted.
+    let mount = scratch.path().join("missing");
+    let refused = dfs(["dev", "up", mount.to_str().unwrap(), "--data", data.to_str().unwrap()]);
+    one_clear_line(&refused, &[data.to_str().unwrap(), "belongs to user 65534"]);
+    assert_eq!(fs::read_dir(&data).unwrap().count(), 0, "nothing was written");
+}
+
+#[test]
 fn help_and_wrong_arguments() {
     for verb in [
         &["--help"][..],
