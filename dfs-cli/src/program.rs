@@ -50,11 +50,10 @@ pub(crate) fn run(arguments: impl Iterator<Item = OsString>, command: fn(&Cli) -
 
 fn start(cli: &Cli, command: fn(&Cli) -> Outcome) -> Outcome {
     start_log(cli)?;
-    if matches!(cli.verb, Verb::Meta(_) | Verb::Storage(_) | Verb::Mount(_)) {
-        // A core dump would contain keys, and that of a mount also file data.
-        let set = rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable);
-        set.context("cannot switch off core dumps")?;
-    }
+    // Nearly every command loads keys. A core dump would contain them, and that of a mount also
+    // file data.
+    let set = rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable);
+    set.context("cannot switch off core dumps")?;
     command(cli)
 }
 

@@ -1,9 +1,14 @@
-//! Credentials that are lost, and processes that seal with another library.
+//! Credentials that are lost or exposed, and processes that seal with another library.
 
 use std::fs;
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use dfs_tests::process::dfs_binary;
 use dfs_tests::{DevCluster, dfs, run_in};
 
 const WAIT: Duration = Duration::from_secs(30);
@@ -70,6 +75,25 @@ fn lost_certificates_and_a_lost_authority_are_made_anew() {
     assert!(!refused.ok(), "{refused:?}");
     let _ = dfs(["node", "add", &directory, "4=127.0.0.1:1"]).expect_ok("nodes can be added again");
     let _ = cluster.down().expect_ok("dev down");
+}
+
+/// The files in /proc of a process that cannot dump core belong to root's group, not to its own.
+#[test]
+fn a_command_dumps_no_core() {
+    let mut command = Command::new(dfs_binary())
+        .args(["status", "--cluster", "/dev/stdin"])
+        .gid(65534)
+        .stdin(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    // More than a pipe holds, so the command has begun to read when this returns.
+    let blank = vec![b'\n'; 2 << 20];
+    command.stdin.as_mut().unwrap().write_all(&blank).unwrap();
+    let group = fs::metadata(format!("/proc/{}/status", command.id())).map(|found| found.gid());
+    command.kill().unwrap();
+    command.wait().unwrap();
+    assert_eq!(group.unwrap(), 0);
 }
 
 /// `cipher_library` in its configuration makes a process use another library. All processes still
