@@ -47,6 +47,7 @@ mod scrub;
 mod serve;
 mod session;
 mod status;
+mod swap;
 mod sync;
 mod token;
 mod trash;

@@ -23,7 +23,7 @@ use crate::args::{LogArgs, MountArgs, UmountArgs};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::guard::Guard;
-use crate::{files, lateness, metrics, output, process, runtime, serve};
+use crate::{files, lateness, metrics, output, process, runtime, serve, swap};
 
 const METRICS_OPTION: &str = "metrics=";
 
@@ -328,6 +328,7 @@ fn serve(
     // Do not restart after a panic: the programs that use the mount would not survive that. See
     // `dfs_tasks`.
     dfs_tasks::watch(|_| {});
+    let protection = swap::protect();
     let runtime = runtime::runtime()?;
     runtime.block_on(async {
         lateness::watch();
@@ -339,6 +340,7 @@ fn serve(
             let _ = unmount(&options.mount_point, IfInUse::Detach);
         })?;
         runtime::log_descriptors(descriptors);
+        protection.log();
         tracing::info!(mount_point = %options.mount_point.display(), "mounted");
         metrics::export(Role::Client, metrics_at, client.readings());
         say_ready();

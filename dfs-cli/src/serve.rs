@@ -19,9 +19,10 @@ use crate::again::CONDEMNED;
 use crate::args::ServeArgs;
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
-use crate::{again, files, lateness, metrics, process, runtime};
+use crate::{again, files, lateness, metrics, process, runtime, swap};
 
 pub(crate) fn meta(arguments: &ServeArgs) -> Outcome {
+    let protection = swap::protect();
     let loaded = prepare(arguments, Role::Meta)?;
     let node = config::node_of(&loaded)?;
     files::make_private_directory(&node.data)?;
@@ -44,6 +45,7 @@ pub(crate) fn meta(arguments: &ServeArgs) -> Outcome {
         let (ended, rest) = match MetaServer::start(options).await {
             Ok(server) => {
                 runtime::log_descriptors(descriptors);
+                protection.log();
                 metrics::export(Role::Meta, address, server.readings());
                 (server.run_until(shutdown.clone()).await, Duration::ZERO)
             }
