@@ -17,7 +17,8 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
         path: path.to_path_buf(),
         source,
     };
-    let mut bytes = Zeroizing::new(Vec::new());
+    // A vector that grows would leave copies of the secret in freed memory.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_SIZE_BYTES as usize));
     File::open(path)
         .map_err(fail)?
         .take(MAX_SIZE_BYTES)
@@ -50,4 +51,20 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
     File::open(directory)
         .and_then(|directory| directory.sync_all())
         .map_err(fail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_of_any_length_is_read_into_one_allocation() {
+        let scratch = tempfile::tempdir().unwrap();
+        let (path, most) = (scratch.path().join("secret"), MAX_SIZE_BYTES as usize);
+        for length in [65, most, most + 1] {
+            fs::write(&path, vec![7; length]).unwrap();
+            let bytes = read(&path).unwrap();
+            assert_eq!((bytes.len(), bytes.capacity()), (length.min(most), most));
+        }
+    }
 }

@@ -196,9 +196,11 @@ pub(crate) fn load_hex(path: &Path) -> Result<[u8; KEY_SIZE_BYTES]> {
 }
 
 pub(crate) fn save_hex(path: &Path, key: &[u8; KEY_SIZE_BYTES]) -> Result<()> {
-    let mut text = Zeroizing::new(hex::encode(key));
-    text.push('\n');
-    file::replace(path, text.as_bytes())
+    // A string that grows would leave copies of the key in freed memory.
+    let mut text = Zeroizing::new([b'\n'; 2 * KEY_SIZE_BYTES + 1]);
+    let encoded = hex::encode_to_slice(key, &mut text[..2 * KEY_SIZE_BYTES]);
+    debug_assert!(encoded.is_ok(), "a byte has two digits");
+    file::replace(path, &text[..])
 }
 
 #[cfg(test)]

@@ -83,7 +83,11 @@ impl NameHasher {
         let mut hasher = blake3::Hasher::new_keyed(&self.key);
         hasher.update(&parent.0.to_le_bytes()).update(name);
         let mut hash = [0; 16];
-        hasher.finalize_xof().fill(&mut hash);
+        let mut output = hasher.finalize_xof();
+        output.fill(&mut hash);
+        // Both contain the key.
+        hasher.zeroize();
+        output.zeroize();
         hash
     }
 }
