@@ -32,6 +32,8 @@ fn lost_certificates_and_a_lost_authority_are_made_anew() {
         let _ = cluster.admin(&["resync", verb]).expect_ok(verb);
     }
 
+    the_administrators_key_among_the_clients_is_pointed_out(&cluster);
+
     // Without the authority nothing can be issued, and the error says so in one line.
     fs::remove_dir_all(cluster.data.join("ca")).unwrap();
     for arguments in [
@@ -75,6 +77,28 @@ fn lost_certificates_and_a_lost_authority_are_made_anew() {
     assert!(!refused.ok(), "{refused:?}");
     let _ = dfs(["node", "add", &directory, "4=127.0.0.1:1"]).expect_ok("nodes can be added again");
     let _ = cluster.down().expect_ok("dev down");
+}
+
+/// Commands and mounts warn on stderr, although their log is off.
+fn the_administrators_key_among_the_clients_is_pointed_out(cluster: &DevCluster) {
+    let (apart, within) = (cluster.data.join("admin"), cluster.data.join("credentials/admin"));
+    let (config, mount) = (cluster.data.join("cluster.toml"), cluster.local().join("unused"));
+    fs::create_dir(&mount).unwrap();
+    let warnings = || {
+        let (config, mount) = (config.to_str().unwrap(), mount.to_str().unwrap());
+        let command = cluster.admin(&["resync", "resume"]).expect_ok("the key is used");
+        let mount = dfs(["mount", "--fake", "--cluster", config, mount]).expect_ok("a mount");
+        [command.stderr, mount.stderr]
+    };
+    assert_eq!(warnings(), ["", ""]);
+    fs::rename(&apart, &within).unwrap();
+    for (warning, advice) in warnings().iter().zip(["mv ", "remove it"]) {
+        assert_eq!(warning.lines().count(), 1, "{warning}");
+        for words in ["administrator's key", within.to_str().unwrap(), advice] {
+            assert!(warning.contains(words), "{words:?} is missing in: {warning}");
+        }
+    }
+    fs::rename(&within, &apart).unwrap();
 }
 
 /// The files in /proc of a process that cannot dump core belong to root's group, not to its own.
