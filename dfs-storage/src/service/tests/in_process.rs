@@ -29,6 +29,9 @@ use crate::service::{Ended, StorageOptions, StorageServer};
 
 const CHAIN: ChainId = ChainId(1);
 
+/// A storage node that has a certificate and is in no chain.
+const OUTSIDER: u64 = 9;
+
 /// Registers every node that sends a heartbeat. The test sets the states of the chain's members.
 struct FakeMeta {
     table: watch::Sender<RoutingTable>,
@@ -211,7 +214,7 @@ impl Cluster {
         let client = Endpoint::client(&load(credentials(&ca, at, Role::Client, 1)))
             .await
             .unwrap();
-        for node in 1..=3 {
+        for node in [1, 2, 3, OUTSIDER] {
             credentials(&ca, at, Role::Storage, node);
         }
         let config = ClusterConfig {
@@ -874,4 +877,35 @@ async fn a_late_removal_takes_nothing_newer_and_a_removed_file_has_no_holes() {
     let read = read_at(&chain, chunk, Level::Quorum, 1);
     assert_eq!(cluster.refusal(head, &read, &[]).await, Some(ErrorCode::StaleInode));
     assert_eq!(put(4, CutEpoch(2)).await, Some(ErrorCode::StaleInode));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_members_of_a_chain_get_copies_of_its_chunks() {
+    let cluster = Cluster::start().await;
+    let (chain, chunk) = (CHAIN, chunk(1));
+    cluster.mutate(1, chunk, write(0, 1, vec![]), 1, true).await.unwrap();
+    let head = cluster.chain().head().unwrap();
+    let address = cluster.meta.table.borrow().address(head).unwrap();
+    let copy = StorageRequest::CopyBlocks {
+        chain,
+        chunk,
+        first: BlockIndex(0),
+        blocks: 1,
+    };
+    let requests = [copy, StorageRequest::ChunkState { chain, chunk }];
+    for (node, expected) in [(3, None), (OUTSIDER, Some(ErrorCode::Unauthorized))] {
+        let at = cluster.directory.path().join(format!("storage-{node}"));
+        let credentials = dfs_crypto::certificate::Credentials::load(&at).unwrap();
+        let endpoint = Endpoint::client(&credentials).await.unwrap();
+        let peer = endpoint.peer(head.into(), address);
+        for request in &requests {
+            let answer: Result<(StorageResponse, Bytes)> = peer
+                .call(Lane::Bulk, request, &[], Duration::from_secs(10))
+                .await
+                .map_err(Error::from);
+            let refusal = answer.err();
+            assert_eq!(refusal.as_ref().map(|it| it.code), expected, "{request:?}: {refusal:?}");
+            assert!(refusal.is_none_or(|it| it.detail.contains("not a member")));
+        }
+    }
 }
