@@ -13,6 +13,7 @@ use std::time::Duration;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::{ChainId, Epoch, Level, RoutingTable, RoutingVersion};
 use dfs_file::spans::KeptSpans;
+use dfs_net::group::watch_routing;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -20,8 +21,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::meta::leader::Leader;
 
-/// How long a request waits at the leader before it is sent again.
-const PARK_MS: u32 = 5_000;
+/// How long the task tries to get one request answered: twice as long as it may wait at the leader.
+const DEADLINE: Duration = Duration::from_secs(10);
 
 /// The shortest interval between two requests that callers have caused.
 const POKE_MS: u64 = 50;
@@ -116,43 +117,21 @@ impl RoutingCache {
     where
         F: Future<Output = dfs_common::Result<()>>,
     {
-        let mut may_poke = Instant::now();
-        let mut poked = false;
-        loop {
+        let paced = |wait_ms| {
             let asked = Instant::now();
-            let deadline = asked + Duration::from_millis(2 * u64::from(PARK_MS));
-            let poke = async {
-                tokio::time::sleep_until(may_poke).await;
-                self.poked.notified().await;
-            };
-            let wait_ms = if poked { 0 } else { PARK_MS };
-            let pause_ms = tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                answer = ask(wait_ms, deadline) => {
-                    poked = false;
-                    match answer {
-                        Ok(()) => NEXT_MS,
-                        Err(error) => {
-                            tracing::debug!(%error, "no routing");
-                            FAILED_MS
-                        }
+            let answer = ask(wait_ms, asked + DEADLINE);
+            async move {
+                let pause_ms = match answer.await {
+                    Ok(()) => NEXT_MS,
+                    Err(error) => {
+                        tracing::debug!(%error, "no routing");
+                        FAILED_MS
                     }
-                }
-                // A request that does not wait at the leader is answered at once, so repeating it
-                // gains nothing.
-                () = poke, if !poked => {
-                    poked = true;
-                    may_poke = Instant::now() + Duration::from_millis(POKE_MS);
-                    continue;
-                }
-            };
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                () = tokio::time::sleep_until(asked + Duration::from_millis(pause_ms)) => {}
+                };
+                Some(asked + Duration::from_millis(pause_ms))
             }
-        }
+        };
+        watch_routing(paced, &self.poked, Duration::from_millis(POKE_MS), &stop).await;
     }
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use dfs_common::MetaId;
-use dfs_net::group::Servers;
+use dfs_net::group::{Server, Servers};
 
 /// How long hints to a server that failed are ignored.
 const SUSPECT_MS: u64 = 600;
@@ -29,7 +29,6 @@ struct Doubt {
 #[derive(Debug)]
 pub(crate) struct LeaderSearch {
     servers: Servers<Doubt>,
-    guess: usize,
 }
 
 impl LeaderSearch {
@@ -37,7 +36,6 @@ impl LeaderSearch {
         let by_id: BTreeMap<_, _> = servers.into_iter().collect();
         Self {
             servers: Servers::new(by_id),
-            guess: 0,
         }
     }
 
@@ -54,19 +52,12 @@ impl LeaderSearch {
     /// Handles a hint that a server leads at this address. If the server has just failed where it
     /// was expected, or what answers there does not lead, the new address is tried.
     pub(crate) fn learn(&mut self, id: MetaId, address: SocketAddr, now_ms: u64) {
-        let server = self.servers.iter_mut().find(|server| server.id == id);
-        if let Some(server) =
-            server.filter(|server| server.doubt.suspect_until_ms.max(server.doubt.denied_until_ms) > now_ms)
-            && server.at.learn(address)
-        {
-            (server.doubt.suspect_until_ms, server.doubt.denied_until_ms) = (0, 0);
-        }
+        let doubted = |doubt: &Doubt| doubt.suspect_until_ms.max(doubt.denied_until_ms) > now_ms;
+        self.servers.learn(id, address, doubted);
     }
 
     pub(crate) fn current(&self) -> Option<(MetaId, SocketAddr)> {
-        self.servers
-            .get(self.guess)
-            .map(|server| (server.id, server.at.address()))
+        self.servers.get(self.servers.guess()).map(Server::target)
     }
 
     /// Records that `asked` is not the leader. Returns the pause before the next attempt, in
@@ -86,7 +77,7 @@ impl LeaderSearch {
             .and_then(|(id, _)| self.servers.position(id))
             .filter(|&at| self.servers[at].doubt.suspect_until_ms <= now_ms);
         if let Some(at) = hinted {
-            self.guess = at;
+            self.servers.prefer(at);
             return 0;
         }
         self.rotate(now_ms);
@@ -98,13 +89,13 @@ impl LeaderSearch {
         let at = self.servers.position(first).unwrap_or(0);
         let after = self.servers.iter().cycle().skip(at + 1).take(self.servers.len());
         let others = after.filter(|server| server.id != first);
-        others.map(|server| (server.id, server.at.address())).collect()
+        others.map(Server::target).collect()
     }
 
     /// Records that a server other than the one asked is the leader.
     pub(crate) fn leads(&mut self, leader: MetaId) {
         if let Some(at) = self.servers.position(leader) {
-            self.guess = at;
+            self.servers.prefer(at);
             self.servers[at].doubt.suspect_until_ms = 0;
         }
     }
@@ -113,7 +104,7 @@ impl LeaderSearch {
     /// milliseconds.
     pub(crate) fn failed(&mut self, asked: MetaId, now_ms: u64) -> u64 {
         if let Some(server) = self.servers.iter_mut().find(|server| server.id == asked) {
-            server.at.failed();
+            server.failed();
             server.doubt.suspect_until_ms = now_ms + SUSPECT_MS;
         }
         if self.current().is_some_and(|(id, _)| id == asked) {
@@ -127,11 +118,8 @@ impl LeaderSearch {
     }
 
     fn rotate(&mut self, now_ms: u64) {
-        let count = self.servers.len().max(1);
-        let next = (1..count)
-            .map(|step| (self.guess + step) % count)
-            .find(|&at| self.servers[at].doubt.suspect_until_ms <= now_ms);
-        self.guess = next.unwrap_or((self.guess + 1) % count);
+        let from = self.servers.guess();
+        self.servers.rotate(from, |doubt| doubt.suspect_until_ms <= now_ms);
     }
 }
 

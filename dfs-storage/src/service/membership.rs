@@ -13,7 +13,9 @@ use dfs_common::wire::meta::{
 };
 use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{Incarnation, StorageId};
+use dfs_net::group::watch_routing;
 use dfs_replica::Reports;
+use tokio::time::Instant;
 
 use super::node::Node;
 
@@ -28,9 +30,6 @@ const MAX_HEARTBEATS: usize = 4;
 /// questions to it may be in flight.
 const QUESTION_DEADLINE: Duration = Duration::from_secs(1);
 const MAX_QUESTIONS: usize = 10;
-
-/// How long the metadata group may hold a request until there is a newer table.
-const POLL_MS: u32 = 5_000;
 
 /// Pause between two reports of refused requests.
 const REFUSALS_EVERY: Duration = Duration::from_secs(1);
@@ -228,30 +227,22 @@ pub(crate) async fn neighbours(node: Arc<Node>) {
 
 /// Keeps one request for a newer routing table waiting at the leader.
 pub(crate) async fn routing(node: Arc<Node>) {
-    while !node.stopping.is_cancelled() {
-        let request = MetaRequest::Routing {
-            known: node.routing().version,
-            wait_ms: POLL_MS,
-        };
-        let deadline = Duration::from_millis(u64::from(POLL_MS) + 1_000);
-        let answer = tokio::select! {
-            () = node.stopping.cancelled() => return,
-            // Ask again: the server that holds the request may have been cut off from the others.
-            () = node.refresh.notified() => fetch_now(&node).await,
-            answer = node.network.meta(&request, deadline) => answer,
-        };
-        match answer {
-            Ok(MetaResponse::Routing(Some(table))) => node.learn(table),
-            Ok(MetaResponse::Routing(None)) => {}
-            Ok(_) | Err(_) => tokio::time::sleep(RETRY).await,
-        }
-    }
+    let ask = |wait_ms| fetch_routing(&node, wait_ms);
+    watch_routing(ask, &node.refresh, Duration::ZERO, &node.stopping).await;
 }
 
-async fn fetch_now(node: &Arc<Node>) -> dfs_common::Result<MetaResponse> {
-    let request = MetaRequest::Routing {
-        known: node.routing().version,
-        wait_ms: 0,
+/// Asks for a newer table once. After a failure, returns the time for the next request.
+async fn fetch_routing(node: &Arc<Node>, wait_ms: u32) -> Option<Instant> {
+    let known = node.routing().version;
+    let deadline = match wait_ms {
+        0 => HEARTBEAT_DEADLINE,
+        _ => Duration::from_millis(u64::from(wait_ms) + 1_000),
     };
-    node.network.meta(&request, HEARTBEAT_DEADLINE).await
+    let request = MetaRequest::Routing { known, wait_ms };
+    match node.network.meta(&request, deadline).await {
+        Ok(MetaResponse::Routing(Some(table))) => node.learn(table),
+        Ok(MetaResponse::Routing(None)) => {}
+        Ok(_) | Err(_) => return Some(Instant::now() + RETRY),
+    }
+    None
 }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -77,8 +76,6 @@ pub(crate) struct NodeNetwork {
     /// A server is in doubt if at the last request it did not answer, answered late, or was not the
     /// leader. Its address may then be out of date.
     meta: Mutex<Servers<bool>>,
-    /// The server that last answered as leader: an index into `meta`.
-    leader: AtomicUsize,
 }
 
 impl NodeNetwork {
@@ -86,7 +83,6 @@ impl NodeNetwork {
         Self {
             transport,
             meta: Mutex::new(Servers::new(meta)),
-            leader: AtomicUsize::new(0),
         }
     }
 
@@ -123,15 +119,11 @@ impl NodeNetwork {
             let mut last = Error::from(NetworkError::NoServers);
             let servers = self.meta.lock().len();
             for _ in 0..2 * servers {
-                let first = self.leader.load(Ordering::Relaxed) % servers;
+                let first = self.meta.lock().guess();
                 match self.ask_with_hedge(first, request, deadline).await {
                     (at, Ok(MetaResponse::NotLeader { leader })) => {
                         last = NetworkError::NotLeader(self.server(at).0).into();
-                        self.meta.lock()[at].doubt = true;
-                        let hinted = leader.and_then(|(id, address)| self.learn(id, address));
-                        self.leader
-                            .store(hinted.unwrap_or((at + 1) % servers), Ordering::Relaxed);
-                        if hinted.is_none() {
+                        if self.not_leader(at, leader).is_none() {
                             // An election takes some hundred milliseconds; do not flood the servers
                             // meanwhile.
                             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -139,13 +131,11 @@ impl NodeNetwork {
                     }
                     (at, Ok(response)) => {
                         self.answered(at, response.routing());
-                        self.leader.store(at, Ordering::Relaxed);
                         return Ok(response);
                     }
                     (at, Err(error)) => {
                         last = error;
                         self.note_failure(at);
-                        self.leader.store((at + 1) % servers, Ordering::Relaxed);
                     }
                 }
             }
@@ -158,8 +148,7 @@ impl NodeNetwork {
     }
 
     fn server(&self, at: usize) -> (MetaId, SocketAddr) {
-        let server = &self.meta.lock()[at];
-        (server.id, server.at.address())
+        self.meta.lock()[at].target()
     }
 
     /// Records that this server leads. The routing table, if there is one, has the current
@@ -167,25 +156,30 @@ impl NodeNetwork {
     fn answered(&self, at: usize, table: Option<&RoutingTable>) {
         let mut meta = self.meta.lock();
         meta[at].doubt = false;
+        meta.prefer(at);
         if let Some(table) = table {
             meta.hear(&table.meta);
         }
     }
 
     fn note_failure(&self, at: usize) {
-        let server = &mut self.meta.lock()[at];
-        server.doubt = true;
-        server.at.failed();
+        let mut meta = self.meta.lock();
+        meta[at].doubt = true;
+        meta[at].failed();
+        meta.rotate(at, |_| true);
     }
 
-    /// Takes the address of a metadata server from another one's hint. Returns its index.
-    fn learn(&self, id: MetaId, address: SocketAddr) -> Option<usize> {
+    /// Records that this server does not lead. Returns the position of the server that its hint
+    /// names, which is asked next.
+    fn not_leader(&self, at: usize, hint: Option<(MetaId, SocketAddr)>) -> Option<usize> {
         let mut meta = self.meta.lock();
-        let at = meta.position(id)?;
-        if meta[at].doubt {
-            meta[at].doubt = !meta[at].at.learn(address);
+        meta[at].doubt = true;
+        let hinted = hint.and_then(|(id, address)| meta.learn(id, address, |doubt| *doubt));
+        match hinted {
+            Some(leader) => meta.prefer(leader),
+            None => meta.rotate(at, |_| true),
         }
-        Some(at)
+        hinted
     }
 
     async fn ask_with_hedge(
