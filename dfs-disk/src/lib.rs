@@ -11,7 +11,10 @@
 //!
 //! The Raft log judges failed calls by the same rule, [`meaning`]. It manages its files itself,
 //! because it fills them with zeros in advance and waits for space where the block log refuses.
+//!
+//! [`directory`] locks and upgrades the data directories of both kinds of servers.
 
+pub mod directory;
 mod files;
 mod interface;
 mod real;

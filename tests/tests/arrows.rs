@@ -48,6 +48,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "dfs-crypto",
             "dfs-metrics",
             "dfs-tasks",
+            "dfs-disk",
             "dfs-net",
             "dfs-consensus",
         ],

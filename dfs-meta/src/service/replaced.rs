@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use dfs_common::{CertificateIssue, MetaId, MetaPlace, NodeName};
+use dfs_disk::directory::replace_json;
 use dfs_net::Endpoint;
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
-use super::data_directory;
 use super::error::StartError;
 use dfs_consensus::ServiceReport;
 
@@ -68,7 +68,7 @@ impl Replaced {
         }
         info!(?required, "another machine takes a metadata server's place");
         self.require(&required);
-        let write = |file| data_directory::replace(file, &required);
+        let write = |file| replace_json(file, &required).map_err(StartError::io("write", file));
         match self.file.as_deref().map_or(Ok(()), write) {
             Ok(()) => self.report.lock().requires = required,
             // This process refuses the machine but does not report that, since it might accept the
