@@ -130,7 +130,7 @@ pub(super) fn renew_capabilities<S: Rows + ?Sized>(
 }
 
 const fn is_old(row: &SecretRow, now: Timestamp) -> bool {
-    now.nanos - row.since.nanos > EPOCH_MINUTES * 60 * 1_000_000_000
+    now.nanos.saturating_sub(row.since.nanos) > EPOCH_MINUTES * 60 * 1_000_000_000
 }
 
 const fn raise_epoch(counters: &mut Counters) {
