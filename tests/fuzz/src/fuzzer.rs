@@ -144,8 +144,13 @@ impl<'de> Deserializer<'de> for &mut Fuzzer {
         self.deserialize_string(visitor)
     }
 
+    /// Often one of two valid names of users and roles, so that commands meet users that exist.
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
-        visitor.visit_string("\u{fc}x".repeat(self.length()))
+        visitor.visit_string(match self.length() {
+            1 => "a".to_owned(),
+            2 => "b".to_owned(),
+            length => "\u{fc}x".repeat(length),
+        })
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {

@@ -63,6 +63,7 @@ fn commands_and_rows_of_metadata_servers() {
     encoded::<dfs_common::HealthEvent>();
     encoded::<dfs_common::RoutingTable>();
     encoded::<dfs_common::Token>();
+    encoded::<dfs_common::User>();
     encoded::<dfs_common::VolumeUsage>();
 }
 
@@ -234,24 +235,4 @@ fn sealed_blocks() {
         let opened = cipher.open(chunk, first, 4, 2, bytes, &mut [0; 4_100]);
         assert_eq!(opened.is_ok(), bytes == samples[0]);
     });
-}
-
-/// The sample is made by hand, because random text is no valid name.
-#[test]
-fn users() {
-    let user = dfs_common::User {
-        name: "alice".parse().unwrap(),
-        roles: ["engineer".parse().unwrap()].into(),
-        uid: 1_000,
-        gid: 100,
-        groups: vec![4, 27],
-        disabled: false,
-    };
-    let samples = [codec::encode(&user).unwrap()];
-    decoder(
-        &samples,
-        MESSAGE_MEMORY_BYTES,
-        no_checksums,
-        codec::decode::<dfs_common::User>,
-    );
 }
