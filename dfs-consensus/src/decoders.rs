@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
-use dfs_common::{ClusterId, codec};
+use dfs_common::{ClusterId, Timestamp, codec};
 use dfs_fuzz::{Fuzzer, decoder, no_checksums};
 use openraft::CommittedLeaderId;
+use openraft::error::{InstallSnapshotError, RaftError};
 use openraft::raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -95,7 +96,9 @@ fn messages_and_what_is_sealed() {
     encoded::<openraft::raft::AppendEntriesResponse<u64>>();
     encoded::<openraft::raft::VoteResponse<u64>>();
     encoded::<openraft::raft::InstallSnapshotResponse<u64>>();
-    encoded::<crate::SelfReport>();
+    encoded::<RaftError<u64, InstallSnapshotError>>();
+    encoded::<(Timestamp, crate::SelfReport)>();
+    encoded::<(Option<u32>, Timestamp)>();
     encoded::<Entry>();
     encoded::<Position>();
     encoded::<SnapshotMeta>();

@@ -6,13 +6,14 @@ use dfs_audit::export::{Header, Reader, line};
 use dfs_audit::{Actor, Checkpoint, Head, Note, Place, Record, Segment, Signature, Trail};
 use dfs_common::config::CipherLibrary;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::{Hello, Introduction, Lane};
 use dfs_common::{ClusterId, InodeId, NodeName, Role, SessionId, Timestamp, codec};
 use dfs_crypto::token::{self, Claims, Confirmation, issuer};
 use dfs_crypto::{CertificateAuthority, Verifier, identity_of};
 use dfs_fuzz::{Fuzzer, decoder, no_checksums};
-use dfs_namespace::command::Command;
+use dfs_namespace::command::{Command, Outcome};
 use dfs_namespace::{Counters, DentryRow, HoldRow, InodeRow, LocksRow, OrphanRow, TrashRow, XattrRow};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -49,6 +50,8 @@ fn greetings_and_messages() {
 #[test]
 fn commands_and_rows_of_metadata_servers() {
     encoded::<Command>();
+    encoded::<Outcome>();
+    encoded::<Result<NamespaceChange, dfs_common::Error>>();
     encoded::<Counters>();
     encoded::<DentryRow>();
     encoded::<HoldRow>();
@@ -65,6 +68,20 @@ fn commands_and_rows_of_metadata_servers() {
     encoded::<dfs_common::Token>();
     encoded::<dfs_common::User>();
     encoded::<dfs_common::VolumeUsage>();
+}
+
+#[test]
+fn policies_in_extended_attributes() {
+    for (name, value) in [
+        ("user.dfs.read_level", "QUORUM"),
+        ("user.dfs.conflict", "keep-both"),
+        ("user.dfs.trash", "7d"),
+        ("user.dfs.profile", "billing"),
+    ] {
+        let decode = |bytes: &[u8]| dfs_common::PolicyChange::of_attribute(name.as_bytes(), bytes);
+        decode(value.as_bytes()).unwrap();
+        decoder(&[value.into()], TEXT_MEMORY_BYTES, no_checksums, decode);
+    }
 }
 
 fn records(count: u64) -> Vec<String> {
