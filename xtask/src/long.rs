@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail};
 
-use crate::run::{cargo, harness, sim};
+use crate::run::{cargo, cargo_with, harness, sim};
 
 struct Long {
     name: &'static str,
@@ -46,12 +46,33 @@ const ALL: &[Long] = &[
         run: |more| sim(&with(&["--seeds", "100000"], more)),
     },
     Long {
+        name: "fuzz",
+        takes: "25 min",
+        what: "damaged bytes for every decoder of disk and wire, 30 s each; or --seconds N",
+        run: fuzz,
+    },
+    Long {
         name: "deny",
         takes: "10 s",
         what: "advisories, licences, bans and sources of all dependencies, by deny.toml; or the checks that you name",
         run: deny,
     },
 ];
+
+/// Tests of private decoders are in a module `decoders`, or their names begin with `damaged_`.
+fn fuzz(more: &[String]) -> Result<()> {
+    let seconds = match more {
+        [] => "30",
+        [option, seconds] if option == "--seconds" && seconds.parse::<u32>().is_ok() => seconds.as_str(),
+        _ => bail!("usage: cargo xtask long fuzz [--seconds N]"),
+    };
+    for tests in ["--test decoders", "--tests -- decoders:: tests::damaged_"] {
+        let mut arguments = vec!["test", "--release", "--workspace"];
+        arguments.extend(tests.split(' '));
+        cargo_with(&[("FUZZ_SECONDS", seconds.as_ref())], &arguments)?;
+    }
+    Ok(())
+}
 
 /// The gate leaves out the advisories, because they come from GitHub.
 fn deny(checks: &[String]) -> Result<()> {

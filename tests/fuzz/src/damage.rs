@@ -3,10 +3,12 @@
 
 use std::fmt::Write as _;
 use std::hint::black_box;
+use std::time::{Duration, Instant};
 
 use crate::fuzzer::Fuzzer;
 
-/// Damaged copies of each sample. `FUZZ_SEEDS` sets another number.
+/// Damaged copies of each sample. `FUZZ_SEEDS` sets another number. With `FUZZ_SECONDS`, each
+/// decoder gets further copies until that time is over.
 const COPIES: u64 = 2_000;
 
 /// Characters that separate the parts of our text formats, or begin other kinds of values.
@@ -39,9 +41,13 @@ pub const fn no_checksums(_: &mut [u8]) {}
 ///
 /// `mend` restores the checksums of a copy, so that the damage gets past them.
 pub fn decoder<T>(samples: &[Vec<u8>], memory_max_bytes: u64, mend: impl Fn(&mut [u8]), decode: impl Fn(&[u8]) -> T) {
-    let copies = std::env::var("FUZZ_SEEDS").map_or(COPIES, |seeds| seeds.parse().unwrap_or(COPIES));
-    for sample in samples {
-        for copy in 0..copies {
+    let copies = variable("FUZZ_SEEDS").unwrap_or(COPIES);
+    let (start, time) = (
+        Instant::now(),
+        Duration::from_secs(variable("FUZZ_SECONDS").unwrap_or(0)),
+    );
+    for copy in (0..u64::MAX).take_while(|copy| *copy < copies || start.elapsed() < time) {
+        for sample in samples {
             let mut fuzzer = Fuzzer::new(copy);
             let mut bytes = sample.clone();
             fuzzer.damage(&mut bytes);
@@ -54,6 +60,10 @@ pub fn decoder<T>(samples: &[Vec<u8>], memory_max_bytes: u64, mend: impl Fn(&mut
             assert!(taken <= memory_max_bytes, "the decoder has taken {taken} bytes");
         }
     }
+}
+
+fn variable(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
 }
 
 impl Fuzzer {
