@@ -103,6 +103,19 @@ pub struct ChunkPlace {
 
 impl AdminClient {
     /// Binds a socket. Servers are contacted with the first request to them.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use dfs_client::AdminClient;
+    /// # use dfs_common::{Result, config::ClusterConfig};
+    /// # use dfs_crypto::Credentials;
+    /// # async fn example(config: ClusterConfig, credentials: Credentials) -> Result<()> {
+    /// let admin = AdminClient::connect(config, credentials, Duration::from_secs(10)).await?;
+    /// println!("{} sessions", admin.sessions().await?.len());
+    /// admin.close().await;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn connect(config: ClusterConfig, credentials: Credentials, deadline: Duration) -> Result<Self> {
         let cluster = config.cluster_id()?;
         let listen = local_address(config.meta_addresses().map(|(_, address)| address));

@@ -10,6 +10,22 @@ use crate::meta::mismatch;
 impl Client {
     /// Returns at most `limit` entries after `cookie` (0: from the start), and `true` if there are
     /// no more. `.` and `..` are left to the caller.
+    ///
+    /// ```no_run
+    /// # use dfs_common::{InodeId, Result};
+    /// # async fn example(client: dfs_client::Client) -> Result<()> {
+    /// let (mut all, mut cookie) = (Vec::new(), 0);
+    /// loop {
+    ///     let (entries, is_last) = client.read_directory(InodeId::ROOT, cookie, 128).await?;
+    ///     cookie = entries.last().map_or(cookie, |entry| entry.cookie);
+    ///     all.extend(entries);
+    ///     if is_last {
+    ///         break;
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read_directory(&self, inode: InodeId, cookie: u64, limit: u32) -> Result<(Vec<DirectoryEntry>, bool)> {
         let read = NamespaceRead::ReadDirectory { inode, cookie, limit };
         match self.ask(read).await? {

@@ -61,6 +61,17 @@ impl Client {
 
     /// Changes what `set` names; `length` truncates or extends the file. `handle` is the open file
     /// that the call came through, if any.
+    ///
+    /// ```no_run
+    /// # use dfs_common::{InodeId, Result, wire::namespace::{Caller, SetAttributes}};
+    /// # async fn example(client: dfs_client::Client, me: Caller) -> Result<()> {
+    /// # let file = InodeId(2);
+    /// // Makes a file private, and empties it.
+    /// let private = SetAttributes { mode: Some(0o600), ..SetAttributes::default() };
+    /// client.set_attributes(me, file, private, Some(0), None).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn set_attributes(
         &self,
         caller: Caller,

@@ -18,6 +18,21 @@ const HOLES_WAIT: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Reads at most `size` bytes; fewer only at the end of the file.
+    ///
+    /// ```no_run
+    /// # use dfs_common::{FileHandleId, Result};
+    /// # async fn example(client: dfs_client::Client, handle: FileHandleId) -> Result<()> {
+    /// let mut content = Vec::new();
+    /// loop {
+    ///     let part = client.read(handle, content.len() as u64, 1 << 20).await?;
+    ///     if part.is_empty() {
+    ///         break;
+    ///     }
+    ///     content.extend_from_slice(&part);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn read(&self, handle: FileHandleId, offset: u64, size: u32) -> Result<Bytes> {
         let handle = self.mount().leased_handle(handle).await?;
         self.mount().read(&handle, offset, size, self.mount().deadline()).await

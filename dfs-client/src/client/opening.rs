@@ -86,6 +86,19 @@ impl Client {
     }
 
     /// Creates a regular file and opens it for reading and writing.
+    ///
+    /// ```no_run
+    /// # use dfs_client::IfExists;
+    /// # use dfs_common::{InodeId, Result, ValidName, wire::namespace::Caller};
+    /// # async fn example(client: dfs_client::Client, me: Caller) -> Result<()> {
+    /// let name = ValidName::new("notes")?;
+    /// let (_, handle) = client.create(me, InodeId::ROOT, &name, 0o644, IfExists::Open).await?;
+    /// client.write(handle, 0, "first line\n".into()).await?;
+    /// client.flush(handle).await?;
+    /// client.release(handle)?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn create(
         &self,
         caller: Caller,

@@ -42,6 +42,16 @@ impl Client {
 
     /// What was written survives a power loss of every node, within the bounds of the file's level.
     ///
+    /// ```no_run
+    /// # use dfs_client::SyncScope;
+    /// # use dfs_common::{FileHandleId, Result};
+    /// # async fn example(client: dfs_client::Client, handle: FileHandleId) -> Result<()> {
+    /// client.write(handle, 4096, "a record".into()).await?;
+    /// client.fsync(handle, SyncScope::All).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
     /// # Errors
     /// As for [`Client::flush`].
     pub async fn fsync(&self, handle: FileHandleId, what: SyncScope) -> Result<()> {
