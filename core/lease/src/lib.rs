@@ -17,6 +17,10 @@
 //!   the leader.
 //! - The table is soft state of one leader and ends with its term. A new leader lets changes wait
 //!   until every live session has started a run with it, or until all earlier leases have expired.
+//!
+//! A *claim* is the step before a change, or before a read of a file that others write to: all
+//! other mounts return the leases that are in its way. A *run* is what a mount has cached under one
+//! leader; a new run begins with an empty cache.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
