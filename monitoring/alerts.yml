@@ -104,8 +104,8 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "{{ $value }} chains can not be written"
-          description: "Files with data on them can not be used. Next: dfs health detail says which nodes to start."
+          summary: "{{ $value }} chains cannot be written"
+          description: "Files with data on them cannot be used. Next: dfs health detail says which nodes to start."
       - alert: DfsChainsDegraded
         expr: dfs_chains_degraded > 0
         for: 5m

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_set_out_before_a_sync_and_arrives_after_it_is_still_owed() {
+    fn a_write_that_is_sent_before_a_sync_and_arrives_after_it_stays_unsynced() {
         let mut unsynced = Unsynced::default();
         let mut numbers = 0..;
         let mut next = || numbers.next().expect("without end");

@@ -645,7 +645,7 @@ async fn a_write_that_outlives_its_handle_is_told_and_takes_no_room_with_it() {
         while other.attributes(inode).await.unwrap().length_bytes < expected.len() as u64 {
             assert!(
                 start.elapsed() < Duration::from_secs(5),
-                "round {round}: its length is untold"
+                "round {round}: its length is unreported"
             );
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

@@ -75,7 +75,7 @@ fn arrival(inner: &mut FileCore, end: u64) -> Arrival {
 
 /// Applies a successful commit.
 fn committed(inner: &mut FileCore) -> WriteCommit {
-    let (commit, number) = inner.commit(Lengths::Committed).expect("something is owed");
+    let (commit, number) = inner.commit(Lengths::Committed).expect("a commit is pending");
     let newest = inner.kept.newest();
     inner.kept.committed((newest, u64::MAX), inner.cut());
     inner.commit_done(number, 0);
@@ -190,7 +190,7 @@ fn only_times_are_deferred_and_only_with_a_debt() {
     };
     let mut inner = inner();
     inner.opens = 1;
-    assert!(!inner.defer(&times, at(9), 0), "nothing is owed");
+    assert!(!inner.defer(&times, at(9), 0), "no commit is pending");
     arrive(&mut inner, 150);
     // Not even the mode that the file already has: another mount may change it before this is
     // sent.

@@ -97,7 +97,8 @@ pub struct Leases {
     /// When this leadership began, plus the time for which the leader was deaf.
     since: Moment,
     ticked: Moment,
-    settled: bool,
+    /// Whether all nodes have sent this leader a heartbeat, or have had a whole lease to do so.
+    has_waited: bool,
     nodes: BTreeMap<StorageId, Node>,
     /// Processes that a kernel reported as dead, and until when their late heartbeats are ignored.
     dead: BTreeMap<(StorageId, Incarnation), Moment>,
@@ -118,7 +119,7 @@ impl Leases {
         let mut leases = Self {
             since: now,
             ticked: now,
-            settled: false,
+            has_waited: false,
             nodes: BTreeMap::new(),
             dead: BTreeMap::new(),
             suspects: Suspects::default(),
@@ -381,7 +382,7 @@ impl Leases {
         // After a stop of the whole cluster, nodes return one after the other. If each were judged
         // alone, the first ones would count as stale beside members that are still absent. So a new
         // leader first waits until all nodes have sent a heartbeat, or for a whole lease.
-        self.settled |= now >= self.since.after_ms(NODE_LEASE_MS)
+        self.has_waited |= now >= self.since.after_ms(NODE_LEASE_MS)
             || routing
                 .nodes
                 .values()
@@ -391,7 +392,7 @@ impl Leases {
         for info in routing.nodes.values().filter(|info| info.alive) {
             // Deaths wait for that too: a new leader may be the last to learn that the whole
             // cluster stopped.
-            let dead = self.settled && self.dead.contains_key(&(info.id, info.incarnation));
+            let dead = self.has_waited && self.dead.contains_key(&(info.id, info.incarnation));
             // A removal that was proposed may be committed at any time, so it is proposed until it
             // is.
             let gone = dead
@@ -420,7 +421,7 @@ impl Leases {
                     info.alive && info.incarnation != node.incarnation,
                 )
             });
-            if !same && (self.settled || !restarted) {
+            if !same && (self.has_waited || !restarted) {
                 if !dfs_chain::refused(routing, id, node.store).is_empty() {
                     // The new process is not admitted, but the process that the table shows is gone
                     // too.
