@@ -1,12 +1,14 @@
 //! Third-party test suites of file systems. They are crates, installed on first use.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
+use std::time::Duration;
 
 use dfs_tests::{DevCluster, shell};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 /// Installs the program of a crate beside the build, once.
 fn installed(name: &str, version: &str) -> PathBuf {
@@ -29,10 +31,9 @@ fn installed(name: &str, version: &str) -> PathBuf {
     program
 }
 
-/// `pjdfstest` checks every errno and every time that POSIX demands of calls with names and
-/// attributes.
-#[test]
-fn pjdfstest_finds_nothing() {
+/// Runs the tests of `pjdfstest` whose names contain one of the patterns, or all of them, in a new
+/// directory below `mount`. Returns the summary. No test may fail.
+fn pjdfstest(program: &Path, cluster: &DevCluster, mount: &Path, patterns: &[&str]) -> String {
     const CONFIGURATION: &str = r#"
         [features]
         posix_fallocate = {}
@@ -44,9 +45,7 @@ fn pjdfstest_finds_nothing() {
         [dummy_auth]
         entries = [["nobody", "nogroup"], ["daemon", "daemon"]]
     "#;
-    let program = installed("pjdfstest", "0.2.2");
-    let cluster = DevCluster::up_alone();
-    let (directory, other) = (cluster.mount.join("pjdfstest"), cluster.data.join("other"));
+    let (directory, other) = (mount.join("pjdfstest"), cluster.data.join("other"));
     for path in [&directory, &other] {
         fs::create_dir(path).unwrap();
         fs::set_permissions(path, Permissions::from_mode(0o777)).unwrap();
@@ -62,17 +61,44 @@ fn pjdfstest_finds_nothing() {
             Path::new("-s"),
             &other,
         ])
+        .args(patterns)
         .output()
         .unwrap();
     let text = String::from_utf8_lossy(&found.stdout);
-    let failed: Vec<&str> = text.lines().filter(|line| line.ends_with("FAILED")).collect();
-    assert!(failed.is_empty() && found.status.success(), "{failed:#?}");
+    assert!(!text.contains("FAILED") && found.status.success(), "{text}");
+    text.lines().last().unwrap_or_default().to_owned()
+}
+
+/// `pjdfstest` checks every errno and every time that POSIX demands of calls with names and
+/// attributes.
+#[test]
+fn pjdfstest_finds_nothing() {
+    let program = installed("pjdfstest", "0.2.2");
+    let cluster = DevCluster::up_alone();
+    let summary = pjdfstest(&program, &cluster, &cluster.mount, &[]);
     // The others need a file system that can be mounted read-only, or another kernel.
-    assert!(
-        text.contains(" 384 passed"),
-        "{}",
-        text.lines().last().unwrap_or_default()
-    );
+    assert!(summary.contains(" 384 passed"), "{summary}");
+}
+
+/// The suite's paths lead through a symbolic link that points to two mounts in turn. So one mount
+/// changes a mode or an owner, and the other one has to show and enforce it at once.
+#[test]
+fn pjdfstest_finds_nothing_in_modes_and_owners_over_two_mounts() {
+    let program = installed("pjdfstest", "0.2.2");
+    let mut cluster = DevCluster::up_alone();
+    let mounts = [cluster.mount.clone(), cluster.mount_again()];
+    let (link, next) = (cluster.local().join("mount"), cluster.local().join("next"));
+    symlink(&mounts[0], &link).unwrap();
+    symlink(&mounts[1], &next).unwrap();
+    let summary = thread::scope(|scope| {
+        let suite = scope.spawn(|| pjdfstest(&program, &cluster, &link, &["chmod", "chown"]));
+        while !suite.is_finished() {
+            renameat_with(CWD, &next, CWD, &link, RenameFlags::EXCHANGE).unwrap();
+            thread::sleep(Duration::from_micros(50));
+        }
+        suite.join().unwrap()
+    });
+    assert!(summary.contains(" 56 passed"), "{summary}");
 }
 
 /// `fsx` compares a file with a copy in memory after thousands of random reads, writes, truncations
