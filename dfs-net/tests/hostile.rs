@@ -179,25 +179,27 @@ async fn who_does_not_read_his_answers_fills_no_servers_memory() {
 
 /// Passes a caller's packets on to the server for `time`, and of the answers only the requests to
 /// prove the address. So every handshake stalls. Returns how many the server has begun.
-async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration) -> usize {
+async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration) -> std::io::Result<usize> {
     let (mut packet, mut caller, mut begun) = (vec![0; 65_536], None, HashSet::new());
     let end = tokio::time::Instant::now() + time;
     while let Ok(received) = tokio::time::timeout_at(end, relay.recv_from(&mut packet)).await
         && tokio::time::Instant::now() < end
     {
-        let (size, from) = received.unwrap();
+        let (size, from) = received?;
         if from != server {
             caller = Some(from);
-            relay.send_to(&packet[..size], server).await.unwrap();
-        } else if packet[0] & 0b1011_0000 == 0b1011_0000 {
+            relay.send_to(&packet[..size], server).await?;
+        } else if let Some(caller) = caller
+            && packet[0] & 0b1011_0000 == 0b1011_0000
+        {
             // A Retry packet (RFC 9000, 17.2.5).
-            relay.send_to(&packet[..size], caller.unwrap()).await.unwrap();
+            relay.send_to(&packet[..size], caller).await?;
         } else if packet[0] & 0b1000_0000 != 0 {
             // The caller's connection id.
             begun.insert(packet[6..][..usize::from(packet[5])].to_vec());
         }
     }
-    begun.len()
+    Ok(begun.len())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -220,7 +222,7 @@ async fn a_stranger_who_proves_an_address_and_then_stalls_gets_few_places() {
         tokio::spawn(ask(peer));
     }
     // No handshake times out within this time.
-    let begun = stall(&relay, address, Duration::from_millis(600)).await;
+    let begun = stall(&relay, address, Duration::from_millis(600)).await.unwrap();
     assert!((1..=40).contains(&begun), "{begun} handshakes");
     let honest = Endpoint::bind(&client, local).await.unwrap();
     assert_eq!(ask(honest.peer(name, address)).await.unwrap(), 7);
