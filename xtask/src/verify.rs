@@ -29,7 +29,10 @@ pub(crate) fn run() -> Result<()> {
     // of regex-syntax.
     let built = std::env::current_exe()?.with_file_name("dfs");
     let binary = std::env::var_os("DFS_BINARY").unwrap_or_else(|| built.into());
-    cargo_with(&[("DFS_BINARY", &binary)], &words("test --release --workspace"))?;
+    cargo_with(
+        &[("DFS_BINARY", &binary)],
+        &words("test --release --workspace --no-fail-fast"),
+    )?;
     cargo(&words("doc --release --workspace --no-deps --document-private-items"))?;
     sim(&["--seeds", SEEDS].map(str::to_owned))?;
     // The simulator must also find the planted bugs.
