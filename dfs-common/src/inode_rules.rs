@@ -36,6 +36,13 @@ pub const fn may_link((mode, uid): (u32, u32), caller: Caller) -> bool {
     caller.uid == 0 || caller.uid == uid || without_privileges(mode) == mode
 }
 
+/// Whether the caller may set this mode on an inode of this kind and owner. The caller's kernel has
+/// checked that, but the owner may have changed since, and the former one must not make the file a
+/// privileged program of the new one.
+pub fn may_set_mode((kind, uid): (FileKind, u32), mode: Option<u32>, caller: Caller) -> bool {
+    kind != FileKind::Regular || mode.is_none_or(|mode| may_link((mode, uid), caller))
+}
+
 /// The mode after a change of attributes. chown(2) clears privileges, also for root, unless the
 /// caller sets the mode explicitly: the old owner may have set them a moment before.
 pub fn mode_after(mode: u32, kind: FileKind, set: &SetAttributes) -> u32 {

@@ -16,6 +16,7 @@ mod locks;
 mod mount;
 pub mod mounts;
 mod operation;
+mod ownership;
 mod privileges;
 mod recent;
 mod requests;

@@ -33,6 +33,8 @@ pub(crate) enum Refusal {
     PolicyOfOther(InodeId),
     #[error("inode {0} is setuid or setgid, so only its owner may link to it")]
     PrivilegesOfOther(InodeId),
+    #[error("only the owner of inode {0} may make it setuid or setgid")]
+    SetIdOfOther(InodeId),
     #[error("only root may restore from the trash")]
     OnlyRootRestores,
 
@@ -92,9 +94,11 @@ impl Reason for Refusal {
                 ErrorCode::InvalidArgument
             }
             Self::NotEmpty { .. } => ErrorCode::NotEmpty,
-            Self::AccessOfOther(_) | Self::PolicyOfOther(_) | Self::PrivilegesOfOther(_) | Self::OnlyRootRestores => {
-                ErrorCode::NotPermitted
-            }
+            Self::AccessOfOther(_)
+            | Self::PolicyOfOther(_)
+            | Self::PrivilegesOfOther(_)
+            | Self::SetIdOfOther(_)
+            | Self::OnlyRootRestores => ErrorCode::NotPermitted,
             Self::FullDirectory(_) | Self::TooManyNames(_) => ErrorCode::TooManyLinks,
             Self::SameHash(_) | Self::NoStorage | Self::AttributesTooLong { .. } => ErrorCode::NoSpace,
             Self::TooFarApart { .. } => ErrorCode::TooDeep,

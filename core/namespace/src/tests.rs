@@ -872,6 +872,20 @@ fn only_the_owner_and_root_link_to_a_privileged_program() {
 }
 
 #[test]
+fn only_the_owner_and_root_make_a_program_privileged() {
+    let mut bench = Bench::new();
+    let roots = bench.create(TOP, "root's").unwrap().inode;
+    bench.caller = USER;
+    for mode in [0o4755, 0o2755] {
+        let set = SetAttributes {
+            mode: Some(mode),
+            ..SetAttributes::default()
+        };
+        assert_eq!(bench.set(roots, set), Err(ErrorCode::NotPermitted), "{mode:o}");
+    }
+}
+
+#[test]
 fn only_the_owner_changes_a_policy() {
     let mut bench = Bench::new();
     let inode = bench.create(TOP, "file").unwrap().inode;

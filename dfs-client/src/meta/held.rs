@@ -462,7 +462,7 @@ impl Held {
                 mode,
             } => self.rename(setting, (*parent, name), (*new_parent, new_name), *mode),
             NamespaceOp::SetAttributes { inode, set, commit } => {
-                self.set_attributes(setting, *inode, (set, commit.as_ref()))
+                self.set_attributes(setting, caller, *inode, (set, commit.as_ref()))
             }
             NamespaceOp::CommitWrite { inode, commit } => self.commit_write(setting, *inode, commit),
             NamespaceOp::SetLength {

@@ -11,6 +11,7 @@ use fuser::{AccessFlags, ReplyAttr, ReplyEmpty, ReplyStatfs, Request};
 use super::{Asker, Handlers};
 use crate::convert::{self, attr_with_room};
 use crate::operation::Operation;
+use crate::ownership;
 use crate::privileges::SetIdBits;
 use crate::requests::Subject;
 use crate::stat::StatReply;
@@ -74,16 +75,19 @@ impl Handlers {
         let client = self.client.clone();
         let (privileged, answers) = (Arc::clone(&self.answers.privileged), self.answers.clone());
         let caller = convert::caller(request);
+        let thread = request.pid();
         let owner_changes = set.uid.is_some() || set.gid.is_some();
         let subject = Subject::changing(request, Operation::Setattr, inode);
         let work = async move {
+            if owner_changes || (set.mode.is_some() && caller.uid != 0) {
+                let present = client.attributes(inode).await?;
+                ownership::check(&present, (caller, thread), &set)?;
+                (set.uid, set.gid) = convert::owner_there(&present, (set.uid, set.gid));
+            }
             // With FUSE_HANDLE_KILLPRIV_V2 the file system must clear setuid and setgid itself. The
             // group does that with every change of owner, and with a truncation by another user
             // than root. The kernel also flags a truncation by a root without CAP_FSETID.
-            if owner_changes {
-                let attributes = client.attributes(inode).await?;
-                (set.uid, set.gid) = convert::owner_there(&attributes, (set.uid, set.gid));
-            } else if set_id_bits == SetIdBits::Clear && privileged.contains(inode) {
+            if !owner_changes && set_id_bits == SetIdBits::Clear && privileged.contains(inode) {
                 privileged.clear(&client, inode).await?;
             }
             client.set_attributes(caller, inode, set, size, handle).await

@@ -365,8 +365,16 @@ impl Shared {
         if removes_names(&op) {
             affected.extend(self.named(session, &op, until).await?);
         }
+        let mut claimed = affected.clone();
+        // For chmod and chown, a kernel believes the owner that came with the file's name. A recall
+        // of both the file and its directory ends that name.
+        if let NamespaceOp::SetAttributes { inode, set, .. } = &op
+            && set.uid.is_some()
+        {
+            claimed.extend(self.state.above(*inode)?.filter(|above| above != inode));
+        }
         let command = CommandKind::Change(change);
-        let (outcome, since) = match self.propose_claimed(command, session, &affected, until).await? {
+        let (outcome, since) = match self.propose_claimed(command, session, &claimed, until).await? {
             (Outcome::Change(outcome), since) => (outcome, since),
             (other, _) => return Err(unexpected(&other)),
         };

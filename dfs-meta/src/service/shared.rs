@@ -56,6 +56,7 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn trash(&self, after: Option<TrashId>, limit: usize) -> Result<(Vec<TrashEntry>, Option<TrashId>)>;
     fn outdated_trash(&self, now: Timestamp, limit: usize) -> Result<Vec<TrashId>>;
     fn locate(&self, path: &[ValidName]) -> Result<Option<(InodeId, Option<SessionId>)>>;
+    fn above(&self, inode: InodeId) -> Result<Option<InodeId>>;
     fn decides_about_locks(&self, session: SessionId, inode: InodeId) -> Result<bool>;
     fn sessions(&self) -> Result<Vec<SessionInfo>>;
     fn has_session(&self, session: SessionId) -> Result<bool>;
@@ -139,6 +140,10 @@ impl<S: Store> Applied for State<S> {
 
     fn locate(&self, path: &[ValidName]) -> Result<Option<(InodeId, Option<SessionId>)>> {
         Ok(Self::locate(self, path)?)
+    }
+
+    fn above(&self, inode: InodeId) -> Result<Option<InodeId>> {
+        Ok(Self::above(self, inode)?)
     }
 
     fn decides_about_locks(&self, session: SessionId, inode: InodeId) -> Result<bool> {

@@ -80,6 +80,34 @@ os.chown(first + path, 0, 0)
 for mount in (first, second):
     assert os.stat(mount + path).st_mode & 0o7777 == 0o777, oct(os.stat(mount + path).st_mode)
 
+# Its former owner cannot do so either, nor take it back, although the kernel remembers that owner.
+os.chown(first + path, 65534, 65534)
+file = os.open(second + path, os.O_RDONLY)
+os.fstat(file)
+os.chown(first + path, 0, 0)
+def go_on_as_owner():
+    for change, arguments in ((os.fchmod, [0o4755]), (os.fchmod, [0o700]), (os.fchown, [65534, -1])):
+        try:
+            change(file, *arguments)
+        except PermissionError:
+            continue
+        raise AssertionError((change, arguments))
+as_nobody(go_on_as_owner)
+os.close(file)
+
+# A new owner is the owner at once, at every mount.
+for turn in range(3):
+    name = f"/given-{turn}"
+    os.close(os.open(first + name, os.O_CREAT | os.O_WRONLY))
+    os.stat(second + name)
+    # By then the second mount may cache the name.
+    time.sleep(0.6)
+    os.stat(second + name)
+    os.chown(first + name, 65534, 65534)
+    os.seteuid(65534)
+    os.chmod(second + name, 0o600)
+    os.seteuid(0)
+
 # Who may write a file may not weaken what keeps it.
 def weaken(path):
     for name in ("write_level", "read_level", "conflict"):

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dfs_common::inode_rules::{mode_after, time_after};
+use dfs_common::inode_rules::{may_set_mode, mode_after, time_after};
 use dfs_common::wire::namespace::{NamespaceChange, SetAttributes, WriteCommit};
 use dfs_common::{InodeId, PolicyChange};
 
@@ -29,6 +29,9 @@ pub(crate) fn set_attributes<S: Rows + ?Sized>(
     commit: Option<&WriteCommit>,
 ) -> OpResult<NamespaceChange> {
     let mut row = tx.inode(inode)?;
+    if !may_set_mode((row.kind(), row.uid), set.mode, tx.caller()) {
+        return Err(Refusal::SetIdOfOther(inode).into());
+    }
     if let Some(commit) = commit {
         commit_to(tx, inode, &mut row, commit)?;
     }

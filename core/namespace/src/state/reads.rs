@@ -72,6 +72,13 @@ impl<S: Store> State<S> {
         Ok(Some((inode, holder)))
     }
 
+    /// The directory that has the inode's name. `None` for a file that has had several names.
+    pub fn above(&self, inode: InodeId) -> Result<Option<InodeId>, StoreError> {
+        let _cache = self.cache.read();
+        let row: Option<InodeRow> = store::get(&self.store, &keys::inode(inode))?;
+        Ok(row.and_then(|row| row.above()))
+    }
+
     /// See [`crate::names`].
     pub fn names(
         &self,

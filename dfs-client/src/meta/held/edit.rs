@@ -1,7 +1,7 @@
 //! Changes attributes and lengths of held inodes.
 
 use dfs_common::inode_rules::{
-    drops_privileges, is_stale, length_limit_bytes, mode_after, time_after, without_privileges,
+    drops_privileges, is_stale, length_limit_bytes, may_set_mode, mode_after, time_after, without_privileges,
 };
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, SetAttributes, WriteCommit};
 use dfs_common::{ActorId, InodeId, Timestamp};
@@ -12,11 +12,13 @@ impl Held {
     pub(super) fn set_attributes(
         &mut self,
         setting: Setting<'_>,
+        caller: Caller,
         inode: InodeId,
         (set, commit): (&SetAttributes, Option<&WriteCommit>),
     ) -> Made {
         self.edit(setting, inode, |attributes| {
-            commit.is_none_or(|commit| commit_to(attributes, setting, commit))
+            may_set_mode((attributes.kind, attributes.uid), set.mode, caller)
+                && commit.is_none_or(|commit| commit_to(attributes, setting, commit))
                 && set_attributes(attributes, setting.now, set)
         })
     }
