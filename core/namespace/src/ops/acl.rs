@@ -207,7 +207,9 @@ mod tests {
     fn only_members_of_the_group_keep_its_bit() {
         let mut bench = Bench::new();
         let file = bench.create(TOP, "f").unwrap();
+        let owner = bench.caller;
         for (gid, mode) in [(file.gid, 0o2770), (file.gid + 1, 0o770)] {
+            bench.caller = owner;
             chmod(&mut bench, file.inode, 0o2770);
             bench.caller = Caller { uid: 1000, gid };
             set(&mut bench, file.inode, ACCESS, &with_user([7, 7, 4, 7, 0])).unwrap();
