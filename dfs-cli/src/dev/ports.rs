@@ -7,6 +7,8 @@ use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{self, UnixDatagram};
 
 /// Ports below this may belong to well-known services.
 const FIRST: u16 = 10_240;
@@ -17,14 +19,14 @@ const ENOUGH: u16 = 1_024;
 const ATTEMPTS: usize = 10_000;
 
 /// Finds `count` different loopback addresses whose ports are free for both UDP and TCP. They are
-/// none of `others`, which processes that have not started yet are going to use.
+/// none of `others`, which processes that have not started yet are going to use. No other `dfs`
+/// chooses them until this process ends.
 ///
 /// # Errors
 /// There are not enough free ports.
 pub(super) fn free(count: usize, others: &[SocketAddr]) -> io::Result<Vec<SocketAddr>> {
     let setting = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let range = outside(&setting);
-    // Hold all ports until the last one is chosen, so that none is chosen twice.
     let mut held = Vec::new();
     for _ in 0..ATTEMPTS {
         if held.len() == count {
@@ -32,10 +34,13 @@ pub(super) fn free(count: usize, others: &[SocketAddr]) -> io::Result<Vec<Socket
         }
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, any_of(&range)?));
         if !others.contains(&address)
-            && let Ok(udp) = UdpSocket::bind(address)
-            && let Ok(tcp) = TcpListener::bind(address)
+            && let Ok(reservation) = reserve(address.port())
+            && UdpSocket::bind(address).is_ok()
+            && TcpListener::bind(address).is_ok()
         {
-            held.push((address, udp, tcp));
+            // The kernel releases it when this process ends. By then the port's server has started.
+            std::mem::forget(reservation);
+            held.push(address);
         }
     }
     if held.len() < count {
@@ -44,7 +49,13 @@ pub(super) fn free(count: usize, others: &[SocketAddr]) -> io::Result<Vec<Socket
             format!("ports {} to {} are in use", range.start, range.end - 1),
         ));
     }
-    Ok(held.into_iter().map(|(address, ..)| address).collect())
+    Ok(held)
+}
+
+/// Keeps clusters that start at the same time from choosing the same port. The name of an
+/// abstract socket is unique in a network namespace, as a port is, and leaves no file behind.
+fn reserve(port: u16) -> io::Result<UnixDatagram> {
+    UnixDatagram::bind_addr(&net::SocketAddr::from_abstract_name(format!("dfs-port-{port}"))?)
 }
 
 /// A range of ports outside the one that the kernel assigns from, which `setting` holds.
@@ -71,6 +82,13 @@ fn any_of(range: &Range<u16>) -> io::Result<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_port_is_not_chosen_again_before_its_server_has_started() {
+        let chosen = (0..100).flat_map(|_| free(6, &[]).unwrap());
+        let different: std::collections::BTreeSet<_> = chosen.collect();
+        assert_eq!(different.len(), 600);
+    }
 
     #[test]
     fn ports_are_free_and_not_those_that_the_kernel_gives_away() {
