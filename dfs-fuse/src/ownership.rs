@@ -20,8 +20,8 @@ impl Reason for NotOwner {
     }
 }
 
-/// `present` must be the file's attributes as they are now. The caller's thread is 0 if this process
-/// cannot see it; the kernel is believed then.
+/// `present` must be the file's attributes as they are now. The caller's thread is 0 if this
+/// process cannot see it; the kernel is believed then.
 pub(crate) fn check(
     present: &Attributes,
     (caller, thread): (Caller, u32),

@@ -63,7 +63,7 @@ impl Service for Requests {
             MetaRequest::Change(_) | MetaRequest::Leased(LeasedRequest::Change(_)) | MetaRequest::Hold(_) => {
                 (Class::Short, 1)
             }
-            // Programs can cause any number of these, and the renewal of leases must not wait for them.
+            // Programs cause any number of these, and renewals of leases must not wait for them.
             MetaRequest::WriteLease(request) if !request.wanted.is_empty() => (Class::Short, 0),
             MetaRequest::Read { .. }
             | MetaRequest::Leased(_)

@@ -4,6 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -12,6 +13,9 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 /// Installs the program of a crate beside the build, once.
 fn installed(name: &str, version: &str) -> PathBuf {
+    // Two installations of one crate at the same time take each other's files.
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let _turn = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/suites");
     let program = root.join("bin").join(name);
     if !program.exists() {
