@@ -104,6 +104,24 @@ impl DevCluster {
         let _ = dfs(["dev", "kill", name, "--data", text(&self.data)]).expect_ok(name);
     }
 
+    /// Kills processes at the same moment, right after `last_act`. Returns when all have ended.
+    pub fn kill_together(&self, names: &[&str], last_act: impl FnOnce()) {
+        let pids: Vec<_> = names.iter().map(|name| self.pid(name).to_string()).collect();
+        last_act();
+        shell(&format!("kill -9 {}", pids.join(" ")));
+        // A process that waits for its disk takes a while to end, and cannot be started meanwhile.
+        // Its first thread may end before the others.
+        let has_ended = |pid: &String| {
+            let status = fs::read_to_string(format!("/proc/{pid}/status")).ok();
+            status.is_none_or(|status| status.contains("State:\tZ") && status.contains("Threads:\t1\n"))
+        };
+        let start = Instant::now();
+        while !pids.iter().all(has_ended) {
+            assert!(start.elapsed() < Duration::from_secs(30), "{names:?} do not end");
+            thread::sleep(Duration::from_millis(10));
+        }
+    }
+
     pub fn start(&self, name: &str) {
         let _ = dfs(["dev", "start", name, "--data", text(&self.data)]).expect_ok(name);
     }

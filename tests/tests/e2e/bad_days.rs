@@ -163,8 +163,7 @@ fn when_nothing_is_written_any_two_nodes_may_go_at_once() {
         (10, ["storage-1", "storage-3"]),
     ] {
         cluster.wait_at_rest(HEALED_WITHIN);
-        let pids = victims.map(|victim| cluster.pid(victim).to_string());
-        shell(&format!("kill -9 {}", pids.join(" ")));
+        cluster.kill_together(&victims, || {});
         thread::sleep(Duration::from_millis(500));
         shell("echo 3 > /proc/sys/vm/drop_caches");
         let start = Instant::now();
@@ -212,8 +211,7 @@ fn everything_killed_at_once_comes_back_with_every_fsynced_byte() {
             "storage-3",
             "mount",
         ];
-        let pids: Vec<_> = names.iter().map(|name| cluster.pid(name).to_string()).collect();
-        shell(&format!("kill -9 {}", pids.join(" ")));
+        cluster.kill_together(&names, || {});
         thread::sleep(Duration::from_millis(300));
         log.stop();
         let up = cluster.start_all().expect_ok("dev up after a massacre");

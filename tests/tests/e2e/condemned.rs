@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use dfs_tests::process::run;
 use dfs_tests::{DevCluster, shell};
+use serde_json::Value;
 
 const NODES: [&str; 3] = ["storage-1", "storage-2", "storage-3"];
 const WELL_WITHIN: Duration = Duration::from_mins(1);
@@ -270,41 +271,80 @@ fn a_store_that_was_rebuilt_is_not_rebuilt_again() {
     cluster.verify_replicas();
 }
 
+/// The members of each chain, the head first.
+fn members(cluster: &DevCluster) -> Vec<Vec<Value>> {
+    let chains = cluster.admin(&["chain", "list", "-o", "json"]).stdout;
+    let chains: Vec<Value> = serde_json::from_str(&chains).unwrap_or_default();
+    let members = |chain: &Value| chain["members"].as_array().cloned().unwrap_or_default();
+    chains.iter().map(members).collect()
+}
+
+/// Kills the two complete members of a chain, so that both are its last servers. They die together
+/// with the metadata group, so nobody sees which one goes first. They also die right after writes
+/// to every chain, so the third member does not count as complete.
+///
+/// Returns `None` if the machine stood still at the wrong moment, so that the chains came to rest
+/// or changed their order. The third node rightly carries on then.
+fn kill_last_servers(cluster: &DevCluster) -> Option<[String; 2]> {
+    let listed = || cluster.admin(&["chain", "list"]).stdout;
+    // While the group still takes a chain for quiet, its writes go to all three members.
+    let is_written = || {
+        write_to_every_chain(cluster);
+        let lacks_one = |members: &Vec<Value>| members.iter().any(|member| member["complete"] == false);
+        members(cluster).first().is_some_and(lacks_one)
+    };
+    wait_for("a chain that is written", is_written, listed);
+    let first = members(cluster).remove(0);
+    let pair = [0, 1].map(|place| first[place]["name"].as_str().unwrap().to_owned());
+    let metas = ["meta-1", "meta-2", "meta-3"];
+    let dying = [&metas[..], &[&pair[0], &pair[1]]].concat();
+    cluster.kill_together(&dying, || write_to_every_chain(cluster));
+    for server in metas {
+        cluster.start(server);
+    }
+    let count = |members: &[Value], state: &str| {
+        let of_pair = |member: &&Value| pair.iter().any(|node| member["name"] == node.as_str());
+        members
+            .iter()
+            .filter(of_pair)
+            .filter(|member| member["state"] == state)
+            .count()
+    };
+    let are_missed = || {
+        let is_without = |members: &Vec<Value>| count(members, "offline") + count(members, "last-server") == 2;
+        let chains = members(cluster);
+        !chains.is_empty() && chains.iter().all(is_without)
+    };
+    wait_for("chains without the two", are_missed, listed);
+    if members(cluster)
+        .iter()
+        .any(|members| count(members, "last-server") == 2)
+    {
+        return Some(pair);
+    }
+    for node in &pair {
+        cluster.start(node);
+    }
+    well(cluster);
+    None
+}
+
 /// Two disks are lost for good at the same time. Both are given up, and the third node continues
 /// with what it has.
 #[test]
 fn two_last_servers_are_given_up() {
     let cluster = DevCluster::up();
     let (file, sum) = write_and_sum(&cluster);
-    let metas = ["meta-1", "meta-2", "meta-3"];
-    // They die together, so nobody sees which one goes first. They also die during writes to every
-    // chain, so the third node does not count as complete. Both are therefore last servers.
-    let dying = metas.into_iter().chain(["storage-1", "storage-2"]);
-    let pids: Vec<_> = dying.map(|server| cluster.pid(server).to_string()).collect();
-    // While the group still takes a chain for quiet, its writes go to all three members.
-    let is_written = || {
-        write_to_every_chain(&cluster);
-        let chains = cluster.admin(&["chain", "list", "-o", "json"]).stdout;
-        let chains: serde_json::Value = serde_json::from_str(&chains).unwrap_or_default();
-        let lacks_one = |chain: &serde_json::Value| {
-            let members = chain["members"].as_array();
-            members.is_some_and(|members| members.iter().any(|member| member["complete"] == false))
-        };
-        chains.as_array().is_some_and(|chains| chains.iter().all(lacks_one))
-    };
-    wait_for("chains that are written", is_written, || {
-        cluster.admin(&["chain", "list"]).stdout
-    });
-    write_to_every_chain(&cluster);
-    shell(&format!("kill -9 {}", pids.join(" ")));
-    for server in metas {
-        cluster.start(server);
-    }
+    cluster.wait_at_rest(WELL_WITHIN);
+    let pair = (0..4).find_map(|_| kill_last_servers(&cluster));
+    let [one, other] = &pair.expect("a chain waits for its two complete members");
     let detail = || cluster.admin(&["health", "detail"]).stdout;
-    let both =
-        || detail().contains("both storage-1 and storage-2") || detail().contains("both storage-2 and storage-1");
+    let both = || {
+        let detail = detail();
+        detail.contains(&format!("both {one} and {other}")) || detail.contains(&format!("both {other} and {one}"))
+    };
     wait_for("chains that wait for both", both, detail);
-    for node in ["storage-1", "storage-2"] {
+    for node in [one, other] {
         let said = cluster.admin(&["node", "accept-data-loss", node]);
         assert!(said.ok(), "{}", said.stderr);
     }
@@ -313,7 +353,7 @@ fn two_last_servers_are_given_up() {
         || detail().contains("replicas in sync") && !detail().contains("neither read nor written"),
         detail,
     );
-    // This was written long before, so the third node had all of it.
+    // The chains came to rest after this was written, so the third node had all of it.
     forget_caches();
     assert_eq!(shell(&format!("sha256sum < {}", file.display())), sum);
     let _ = cluster.down().expect_ok("dev down");
