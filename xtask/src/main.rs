@@ -2,6 +2,7 @@
 //! `cargo xtask fix` edits.
 #![expect(clippy::print_stderr, reason = "a command-line tool talks on stderr")]
 
+mod failures;
 mod house;
 mod long;
 mod run;

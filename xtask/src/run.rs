@@ -80,14 +80,21 @@ pub(crate) fn cargo(arguments: &[&str]) -> Result<()> {
     cargo_with(&[], arguments)
 }
 
-/// Runs Cargo with more variables in its environment.
-pub(crate) fn cargo_with(variables: &[(&str, &OsStr)], arguments: &[&str]) -> Result<()> {
+/// Says what is about to run, and prepares it.
+pub(crate) fn cargo_command(variables: &[(&str, &OsStr)], arguments: &[&str]) -> Command {
     eprintln!("+ cargo {}", arguments.join(" "));
-    let start = Instant::now();
-    let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command
         .args(arguments)
         .env("RUSTDOCFLAGS", RUSTDOC_FLAGS)
-        .envs(variables.iter().copied())
+        .envs(variables.iter().copied());
+    command
+}
+
+/// Runs Cargo with more variables in its environment.
+pub(crate) fn cargo_with(variables: &[(&str, &OsStr)], arguments: &[&str]) -> Result<()> {
+    let start = Instant::now();
+    let status = cargo_command(variables, arguments)
         .status()
         .context("cargo does not start")?;
     if !status.success() {

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use crate::failures::run_tests;
 use crate::run::{cargo, cargo_with, sim};
 
 /// Number of simulator seeds.
@@ -29,7 +30,7 @@ pub(crate) fn run() -> Result<()> {
     // of regex-syntax.
     let built = std::env::current_exe()?.with_file_name("dfs");
     let binary = std::env::var_os("DFS_BINARY").unwrap_or_else(|| built.into());
-    cargo_with(
+    run_tests(
         &[("DFS_BINARY", &binary)],
         &words("test --release --workspace --no-fail-fast"),
     )?;
