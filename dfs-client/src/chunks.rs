@@ -268,7 +268,10 @@ impl Chunks {
         (session, inode): (SessionId, InodeId),
         deadline: Instant,
     ) -> Result<()> {
-        let what = || format!("fsync of inode {inode}");
+        let what = || match inode {
+            InodeId(0) => "sync of what this mount has written".to_owned(),
+            _ => format!("fsync of inode {inode}"),
+        };
         let ask = Ask {
             inode,
             chain,
