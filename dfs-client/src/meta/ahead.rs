@@ -31,7 +31,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::held::{Departed, Foreseen, Held, Known, Missing};
+use super::held::{Departed, Foreseen, Held, Known, Missing, Ticket};
 use super::reason::Reason;
 use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
@@ -119,7 +119,7 @@ pub(super) struct Ahead {
 pub(super) struct Sending<'a> {
     ahead: &'a Ahead,
     pub(super) epoch: HoldEpoch,
-    generation: u64,
+    ticket: Ticket,
     done: bool,
 }
 
@@ -144,7 +144,7 @@ impl Sending<'_> {
     pub(super) fn holds(mut self, missing: &Missing, found: HeldDirectory) -> bool {
         self.done = true;
         let mut inner = self.ahead.inner.lock();
-        inner.held.hold_existing((self.epoch, self.generation), missing, found)
+        inner.held.hold_existing((self.epoch, self.ticket), missing, found)
     }
 
     fn finish(&self, created: Option<(InodeId, &ValidName, &Attributes)>) {
@@ -152,7 +152,7 @@ impl Sending<'_> {
             .inner
             .lock()
             .held
-            .answered((self.epoch, self.generation), created);
+            .answered((self.epoch, self.ticket), created);
     }
 }
 
@@ -375,11 +375,11 @@ impl Ahead {
     pub(super) fn sending_any(&self) -> Option<Sending<'_>> {
         let mut inner = self.inner.lock();
         let epoch = inner.held.epoch().filter(|_| !inner.paused)?;
-        let generation = inner.held.sending();
+        let ticket = inner.held.sending();
         Some(Sending {
             ahead: self,
             epoch,
-            generation,
+            ticket,
             done: false,
         })
     }

@@ -52,6 +52,15 @@ impl Ahead {
         Some(Arriving { ahead: self, missing })
     }
 
+    /// The change is sent although holds were granted for it. A rename that is sent ends the holds
+    /// on its directories, so a program that moves directories about would ask for them each time.
+    pub(super) fn asked_in_vain(&self, op: &NamespaceOp) {
+        if matches!(op, NamespaceOp::Rename { .. }) {
+            let mut inner = self.inner.lock();
+            op.parents().for_each(|parent| inner.requests.refuse(parent));
+        }
+    }
+
     /// Waits until no change of the directory is under way.
     async fn is_quiet(&self, directory: InodeId, until: Instant) -> bool {
         let mut moved = self.resumed.subscribe();
@@ -95,6 +104,7 @@ impl Session {
                     false
                 }
             };
+        tracing::debug!(is_quiet, holds_more, "asked to hold inode {}", missing.directory);
         if !holds_more {
             self.ahead.inner.lock().requests.refuse(missing.directory);
         }

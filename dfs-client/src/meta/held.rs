@@ -19,6 +19,7 @@ mod directory;
 mod edit;
 mod existing;
 mod names;
+mod overlaps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,15 +32,13 @@ use dfs_common::{ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, SessionId, 
 use super::opens::OpenSet;
 use crate::options::IfExists;
 use directory::Existing;
+use overlaps::{Overlaps, Subject};
 
 pub(crate) use directory::{Known, Missing, Target};
+pub(crate) use overlaps::Ticket;
 
 /// Inodes in the table, and names. When there are more, all are given up and a new epoch begins.
 const MAX_HELD: usize = 65_536;
-
-/// Inodes and names that are remembered as touched while creations are in flight. Under a steady
-/// load some always are.
-const MAX_TOUCHED: usize = 4_096;
 
 /// What a change depends on besides this table.
 #[derive(Clone, Copy, Debug)]
@@ -122,7 +121,7 @@ pub(crate) struct Departed {
     epoch: Option<HoldEpoch>,
     inodes: Vec<InodeId>,
     /// What the change concerns, held or not.
-    concerned: Vec<InodeId>,
+    concerned: Vec<Subject>,
 }
 
 /// The table of held inodes; see the module.
@@ -145,23 +144,15 @@ pub(crate) struct Held {
     requested: usize,
     /// Rises when something about a name in one of the `existing` directories becomes unknown.
     unknown: u64,
-    /// Changes that were sent and are not answered yet, by the inodes that they concern.
-    under_way: BTreeMap<InodeId, usize>,
+    /// Changes that were sent and are not answered yet, by what they concern.
+    under_way: BTreeMap<Subject, usize>,
     /// Inodes that come back with the answer to a change; see [`Departed`].
     away: BTreeSet<InodeId>,
     /// The directory that each held directory is in.
     parents: BTreeMap<InodeId, InodeId>,
     /// The targets of symlinks that were created here.
     targets: BTreeMap<InodeId, Vec<u8>>,
-    /// Creations in flight whose answers may grant a hold.
-    creating: usize,
-    /// What other changes have touched since these creations were sent. Answers about it are
-    /// outdated.
-    touched: BTreeSet<InodeId>,
-    touched_names: BTreeSet<(InodeId, ValidName)>,
-    /// Rises when too much was touched to be remembered. Creations that were sent earlier grant no
-    /// hold then.
-    generation: u64,
+    overlaps: Overlaps,
 }
 
 impl Held {
@@ -233,32 +224,26 @@ impl Held {
         self.end
     }
 
-    /// Records that a creation is sent whose answer may grant a hold. The returned generation must
-    /// be passed to [`Held::answered`].
-    pub(crate) fn sending(&mut self) -> u64 {
-        self.creating += 1;
-        self.generation
+    /// Records that a creation is sent whose answer may grant a hold. The ticket must be passed to
+    /// [`Held::answered`].
+    pub(crate) const fn sending(&mut self) -> Ticket {
+        self.overlaps.begin()
     }
 
     /// Ends such a creation. `created` is the new inode, if the answer granted a hold on it.
     pub(crate) fn answered(
         &mut self,
-        (epoch, generation): (HoldEpoch, u64),
+        (epoch, ticket): (HoldEpoch, Ticket),
         created: Option<(InodeId, &ValidName, &Attributes)>,
     ) {
         if let Some((parent, name, attributes)) = created
             && self.epoch == Some(epoch)
-            && self.generation == generation
-            && !self.touched.contains(&attributes.inode)
-            && !self.touched_names.contains(&(parent, name.clone()))
+            && !self.overlaps.is_touched(ticket, &Subject::Inode(attributes.inode))
+            && !self.overlaps.is_touched(ticket, &Subject::Name(parent, name.clone()))
         {
             self.add(parent, name, attributes.clone());
         }
-        self.creating = self.creating.saturating_sub(1);
-        if self.creating == 0 {
-            self.touched.clear();
-            self.touched_names.clear();
-        }
+        self.overlaps.end();
     }
 
     fn add(&mut self, parent: InodeId, name: &ValidName, attributes: Attributes) {
@@ -273,11 +258,6 @@ impl Held {
     /// touches. The result must be passed to [`Held::back`] or [`Held::lost`].
     pub(crate) fn leave(&mut self, op: &NamespaceOp, known: &Known<'_>) -> Departed {
         let departed = self.send_away(op);
-        if self.touched.len() + self.touched_names.len() >= MAX_TOUCHED {
-            self.generation += 1;
-            self.touched.clear();
-            self.touched_names.clear();
-        }
         self.drop_nameless(op, known);
         for parent in op.parents() {
             self.drop_inode(parent);
@@ -323,9 +303,7 @@ impl Held {
     fn drop_inode(&mut self, inode: InodeId) {
         self.inodes.remove(&inode);
         self.away.remove(&inode);
-        if self.creating > 0 {
-            self.touched.insert(inode);
-        }
+        self.overlaps.touch(Subject::Inode(inode));
     }
 
     fn drop_name(&mut self, parent: InodeId, name: &ValidName) {
@@ -333,9 +311,7 @@ impl Held {
             self.drop_inode(inode);
         }
         self.note_unknown((parent, name));
-        if self.creating > 0 {
-            self.touched_names.insert((parent, name.clone()));
-        }
+        self.overlaps.touch(Subject::Name(parent, name.clone()));
     }
 
     /// The held inode that has this name. Nobody else can take the name away: for that, the inode

@@ -170,7 +170,7 @@ impl World {
                 let left = self.held.leave(op, &[]);
                 self.flush();
                 let epoch = self.held.epoch();
-                let generation = epoch.map_or(0, |_| self.held.sending());
+                let ticket = epoch.map(|_| self.held.sending()).unwrap_or_default();
                 let request = self.request(self.mount, caller, op.clone(), None);
                 let answer = self.send_past_obstacles(&request);
                 if let Ok(
@@ -201,7 +201,7 @@ impl World {
                         ) => Some((*parent, name, attributes)),
                         _ => None,
                     };
-                    self.held.answered((epoch, generation), created);
+                    self.held.answered((epoch, ticket), created);
                 }
                 answer
             }
@@ -312,7 +312,7 @@ impl World {
         if self.queue.iter().any(is_about) {
             self.flush();
         }
-        let generation = self.held.sending();
+        let ticket = self.held.sending();
         let files = missing.file.as_ref().map_or_else(Vec::new, |(name, others)| {
             self.state.names(directory, Some(name), *others as usize + 1).unwrap()
         });
@@ -343,16 +343,19 @@ impl World {
         });
         match found {
             Some(found) => {
-                self.held.hold_existing((epoch, generation), &missing, found);
+                self.held.hold_existing((epoch, ticket), &missing, found);
             }
-            None => self.held.answered((epoch, generation), None),
+            None => self.held.answered((epoch, ticket), None),
         }
     }
 
     /// The mount asks where a name leads to, if it does not know.
     fn look_up(&mut self, parent: InodeId, name: ValidName) {
         let read = NamespaceRead::Lookup { parent, name };
-        if self.held.is_unknown(&read) {
+        if self.held.read(&read).is_none() {
+            if !self.held.is_unknown(&read) {
+                self.flush();
+            }
             let asked = self.held.asking();
             if let Ok(answer) = self.ask(self.mount, read.clone()) {
                 self.held.learn(asked, &read, &answer);
@@ -687,27 +690,70 @@ fn an_answer_older_than_what_happened_since_does_not_count() {
     let NamespaceChange::Entry { attributes, .. } = created else {
         panic!("{created:?}");
     };
-    held.sending();
+    let ticket = held.sending();
     held.leave(&op(5, attributes.inode, TOP, 0, 0o700), &[]);
-    held.answered((reservation.epoch, 0), Some((TOP, &name(0), &attributes)));
+    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
     assert!(held.attributes(attributes.inode).is_none());
-    held.sending();
+    let ticket = held.sending();
     held.leave(&op(9, TOP, TOP, 0, 0), &[]);
-    held.answered((reservation.epoch, 0), Some((TOP, &name(0), &attributes)));
+    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
     assert!(held.attributes(attributes.inode).is_none());
-    held.sending();
-    held.answered((dfs_common::HoldEpoch(2), 0), Some((TOP, &name(0), &attributes)));
+    let ticket = held.sending();
+    held.answered((dfs_common::HoldEpoch(2), ticket), Some((TOP, &name(0), &attributes)));
     assert!(held.attributes(attributes.inode).is_none(), "another epoch");
     // More is touched than can be remembered.
-    let generation = held.sending();
+    let ticket = held.sending();
     for number in 0..10_000 {
         held.leave(&op(5, InodeId(2_000 + number), TOP, 0, 0o700), &[]);
     }
-    held.answered((reservation.epoch, generation), Some((TOP, &name(0), &attributes)));
+    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
     assert!(held.attributes(attributes.inode).is_none(), "too much happened");
-    let generation = held.sending();
-    held.answered((reservation.epoch, generation), Some((TOP, &name(0), &attributes)));
+    let ticket = held.sending();
+    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
     assert!(held.attributes(attributes.inode).is_some());
+}
+
+/// Another program on the mount has a creation in flight all the time, and makes files beside the
+/// directory. Neither is a reason to distrust the answer about the directory.
+#[test]
+fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
+    let (mut held, mut world) = (Held::default(), World::new());
+    let epoch = dfs_common::HoldEpoch(1);
+    let (first, end) = (InodeId(900), InodeId(910));
+    held.begin(Reservation { first, end, epoch });
+    let created = world.change(ROOT, &op(2, TOP, TOP, 0, 0o755)).unwrap();
+    let NamespaceChange::Entry { attributes, .. } = created else {
+        panic!("{created:?}");
+    };
+    let directory = attributes.inode;
+    let mkdir = |parent| op(2, parent, TOP, 1, 0o755);
+    held.sending();
+    let earlier = held.leave(&mkdir(directory), &[]);
+    held.lost(&earlier);
+    let ticket = held.sending();
+    held.leave(&mkdir(TOP), &[]);
+    let too_early = held.asking();
+    let found = HeldDirectory {
+        directory: attributes.clone(),
+        parent: TOP,
+        names: Vec::new(),
+        is_complete: true,
+        files: Vec::new(),
+    };
+    let missing = held.missing(&mkdir(directory)).unwrap();
+    assert!(held.hold_existing((epoch, ticket), &missing, found));
+    // Its name is looked up only once.
+    let (parent, answer) = (TOP, Ok(NamespaceAnswer::Attributes(attributes)));
+    let lookup = NamespaceRead::Lookup { parent, name: name(0) };
+    held.learn(too_early, &lookup, &answer);
+    assert_eq!(held.read(&lookup), None);
+    held.learn(held.asking(), &lookup, &answer);
+    assert_eq!(held.read(&lookup), Some(answer));
+    let rmdir = |parent| NamespaceOp::Rmdir { parent, name: name(0) };
+    held.leave(&rmdir(InodeId(2_000)), &[]);
+    assert!(held.attributes(directory).is_some(), "it is known not to be there");
+    held.leave(&rmdir(TOP), &[]);
+    assert!(held.attributes(directory).is_none());
 }
 
 #[test]

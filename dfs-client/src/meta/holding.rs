@@ -83,6 +83,7 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
             }
         };
         let end = hold_on(session, buffers, hold).await;
+        tracing::debug!(?end, "this mount gives up what it holds");
         ahead.start_yielding();
         // The other session may have wanted only an existing inode, and nothing that this mount
         // created.

@@ -9,6 +9,7 @@ use std::collections::btree_map::Entry;
 use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
 
+use super::overlaps::Subject;
 use super::{Departed, Held};
 
 impl Held {
@@ -23,9 +24,12 @@ impl Held {
             NamespaceOp::Rename { .. } | NamespaceOp::Link { .. } | NamespaceOp::Mknod { .. }
         );
         inodes.retain(|_| is_known);
-        let concerned: Vec<InodeId> = op.parents().chain(op.subject()).collect();
-        for inode in &concerned {
-            *self.under_way.entry(*inode).or_default() += 1;
+        let mut concerned: Vec<Subject> = op.parents().chain(op.subject()).map(Subject::Inode).collect();
+        if matches!(op, NamespaceOp::Rename { .. }) {
+            concerned.extend(op.parents().map(Subject::Children));
+        }
+        for subject in &concerned {
+            *self.under_way.entry(subject.clone()).or_default() += 1;
         }
         Departed {
             epoch: self.epoch,
@@ -36,17 +40,15 @@ impl Held {
 
     /// The change is over.
     fn end(&mut self, departed: &Departed) {
-        for inode in &departed.concerned {
-            if let Entry::Occupied(mut count) = self.under_way.entry(*inode) {
+        for subject in &departed.concerned {
+            // Answers that are on their way may be older.
+            self.overlaps.touch(subject.clone());
+            if let Entry::Occupied(mut count) = self.under_way.entry(subject.clone()) {
                 *count.get_mut() -= 1;
                 if *count.get() == 0 {
                     count.remove();
                 }
             }
-        }
-        if self.creating > 0 {
-            // Answers that are on their way may be older.
-            self.touched.extend(&departed.concerned);
         }
     }
 

@@ -11,7 +11,8 @@ use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, Name
 use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result, ValidName};
 
 use super::directory::{Existing, Known, Missing, OTHERS_MIN, Request, Target};
-use super::{Held, Place};
+use super::overlaps::Subject;
+use super::{Held, Place, Ticket};
 
 impl Held {
     pub(crate) fn missing(&self, op: &NamespaceOp) -> Option<Missing> {
@@ -87,28 +88,27 @@ impl Held {
 
     /// Whether a change that concerns this inode was sent and is not answered yet.
     pub(crate) fn is_under_way(&self, inode: InodeId) -> bool {
-        self.under_way.contains_key(&inode)
+        self.under_way.contains_key(&Subject::Inode(inode))
     }
 
     /// Takes in the answer to a request for existing inodes, which was announced with
     /// [`Held::sending`]. Returns whether anything is held now that was not before.
     pub(crate) fn hold_existing(
         &mut self,
-        (epoch, generation): (HoldEpoch, u64),
+        (epoch, ticket): (HoldEpoch, Ticket),
         missing: &Missing,
         found: HeldDirectory,
     ) -> bool {
-        let is_current = self.epoch == Some(epoch) && self.generation == generation;
-        let holds_more = is_current && self.take_in(missing, found);
-        self.answered((epoch, generation), None);
+        let holds_more = self.epoch == Some(epoch) && self.take_in(ticket, missing, found);
+        self.answered((epoch, ticket), None);
         holds_more
     }
 
-    fn take_in(&mut self, missing: &Missing, found: HeldDirectory) -> bool {
+    fn take_in(&mut self, ticket: Ticket, missing: &Missing, found: HeldDirectory) -> bool {
         let directory = found.directory.inode;
         let is_new = !self.inodes.contains_key(&directory);
         if is_new {
-            if !self.is_untouched(directory) {
+            if !self.is_untouched(ticket, &Subject::Inode(directory)) {
                 return false;
             }
             self.begin_names(&found);
@@ -121,10 +121,10 @@ impl Held {
         for (name, inode) in &found.names {
             let place = (directory, name);
             let is_same = self.find(place).map_or(true, |found| found == Some(*inode));
-            let is_right = is_same && !self.touched_names.contains(&(directory, name.clone()));
+            let is_right = is_same && self.is_untouched(ticket, &Subject::Name(directory, name.clone()));
             if let Some(file) = files.remove(inode)
                 && is_right
-                && self.is_untouched(*inode)
+                && self.is_untouched(ticket, &Subject::Inode(*inode))
                 && !self.inodes.contains_key(inode)
             {
                 self.forget(*inode);
@@ -140,8 +140,8 @@ impl Held {
         } else {
             Request::InVain
         };
-        // A change of this mount that overlaps with the request may have moved the directory.
-        let parent = Some(found.parent).filter(|&parent| self.is_untouched(parent));
+        // A rename of this mount that overlaps with the request may have moved the directory.
+        let parent = Some(found.parent).filter(|&parent| self.is_untouched(ticket, &Subject::Children(parent)));
         let existing = self
             .existing
             .entry(directory)
@@ -207,8 +207,8 @@ impl Held {
         self.existing.insert(directory, Existing::new(absent, self.unknown));
     }
 
-    fn is_untouched(&self, inode: InodeId) -> bool {
-        !self.touched.contains(&inode) && !self.is_under_way(inode)
+    fn is_untouched(&self, since: Ticket, subject: &Subject) -> bool {
+        !self.overlaps.is_touched(since, subject) && !self.under_way.contains_key(subject)
     }
 
     /// Whether all names of a held directory are known.
@@ -246,7 +246,12 @@ impl Held {
     /// The group is about to change this name, so the table no longer knows what it leads to.
     pub(super) fn note_unknown(&mut self, place: Place<'_>) {
         self.note_present(place);
-        if let Some(existing) = self.existing.get_mut(&place.0) {
+        self.outdate_answers(place.0);
+    }
+
+    /// Nothing is learnt about this directory from questions that were asked before now.
+    pub(super) fn outdate_answers(&mut self, directory: InodeId) {
+        if let Some(existing) = self.existing.get_mut(&directory) {
             self.unknown += 1;
             existing.since = self.unknown;
         }
@@ -278,12 +283,19 @@ impl Held {
         }
     }
 
-    /// Takes in what a name in a large directory leads to.
+    /// Takes in what a name in a large directory leads to, or the name of a held directory.
     pub(crate) fn learn(&mut self, asked: u64, read: &NamespaceRead, answer: &Result<NamespaceAnswer>) {
         let NamespaceRead::Lookup { parent, name } = read else {
             return;
         };
         let place = (*parent, name);
+        if let Ok(NamespaceAnswer::Attributes(found)) = answer
+            && self.has_stayed(found.inode, *parent, asked)
+        {
+            // Nobody else can take this name away. So paths through it need no request, however
+            // often other mounts change the directory above.
+            return self.insert_name(place, found.inode);
+        }
         let existing = self.existing.get(parent);
         if existing.is_none_or(|existing| existing.since > asked) || !self.is_unknown(read) {
             return;
@@ -293,5 +305,14 @@ impl Held {
             Err(error) if error.code == ErrorCode::NotFound => self.note_absent(place),
             _ => {}
         }
+    }
+
+    /// Whether this existing directory has been held since the question was asked, under the same
+    /// name in a directory that is not held.
+    fn has_stayed(&self, directory: InodeId, parent: InodeId, asked: u64) -> bool {
+        let is_there = |existing: &Existing| existing.since <= asked && existing.parent == Some(parent);
+        self.existing.get(&directory).is_some_and(is_there)
+            && self.inodes.contains_key(&directory)
+            && !self.inodes.contains_key(&parent)
     }
 }

@@ -114,6 +114,7 @@ impl Held {
         new_directory.nlink -= u32::from(replaces_directory);
         self.remove_name(from);
         self.insert_name(to, inode);
+        self.outdate_answers(inode);
         touch(self.held_mut(inode)?, setting.now);
         let replaced = match target {
             Some(target) => Some((target, self.drop_link(setting, target)?)),

@@ -64,6 +64,7 @@ impl Session {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<NamespaceChange>> {
         Box::pin(async move {
+            let mut has_asked = false;
             for _ in 0..HOLDS_FOR_ONE {
                 if let Some(outcome) = self.ahead.change(self, caller, &op, hold, deadline).await {
                     // The cached attributes are older than this change.
@@ -75,6 +76,10 @@ impl Session {
                 if hold.is_some() || !self.hold_more(&op, deadline).await {
                     break;
                 }
+                has_asked = true;
+            }
+            if has_asked {
+                self.ahead.asked_in_vain(&op);
             }
             let leaving = self.leave(&op);
             self.ahead.wait_reported(deadline).await?;
