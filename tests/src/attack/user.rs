@@ -3,6 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -72,7 +73,10 @@ pub(super) fn move_about(target: &Target, threads: usize, stop: &Stop) -> anyhow
 /// A user who may write to a file keeps writing while its owner makes it setuid at another mount.
 pub(super) fn write_into_program(target: &Target, stop: &Stop) -> anyhow::Result<String> {
     let second = SecondMount::new(&target.config())?;
-    let name = format!("program-{}", std::process::id());
+    let shared = PathBuf::from(format!("setuid-{}", std::process::id()));
+    fs::create_dir(target.mount.join(&shared))?;
+    fs::set_permissions(target.mount.join(&shared), Permissions::from_mode(0o1777))?;
+    let name = shared.join("program");
     let (here, there) = (target.mount.join(&name), second.path().join(&name));
     super::compute_elsewhere();
     let mut tries = 0;
@@ -83,10 +87,9 @@ pub(super) fn write_into_program(target: &Target, stop: &Stop) -> anyhow::Result
         let line = format!(
             "exec 3>>{0}; echo more >&3; : >{1}; while [ ! -e {2} ]; do sleep 0.01; done; echo evil >&3",
             there.display(),
-            second.path().join(ready.file_name().unwrap_or_default()).display(),
-            second.path().join(go.file_name().unwrap_or_default()).display(),
+            there.with_extension("ready").display(),
+            there.with_extension("go").display(),
         );
-        fs::set_permissions(&target.mount, Permissions::from_mode(0o1777))?;
         let mut writer = Command::new("setpriv")
             .args(AS_NOBODY)
             .args(["sh", "-c", &line])
