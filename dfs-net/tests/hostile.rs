@@ -177,11 +177,12 @@ async fn who_does_not_read_his_answers_fills_no_servers_memory() {
     assert_eq!(generous.0.load(Ordering::SeqCst), before);
 }
 
-/// Passes a caller's packets on to the server for `time`, and of the answers only the requests to
-/// prove the address. So every handshake stalls. Returns how many the server has begun.
+/// Passes a caller's packets on to the server, and of the answers only the requests to prove the
+/// address. So every handshake stalls. Returns how many the server begins within `time` of the
+/// first. A slow machine may take longer than that to begin any.
 async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration) -> std::io::Result<usize> {
     let (mut packet, mut caller, mut begun) = (vec![0; 65_536], None, HashSet::new());
-    let end = tokio::time::Instant::now() + time;
+    let mut end = tokio::time::Instant::now() + Duration::from_secs(10);
     while let Ok(received) = tokio::time::timeout_at(end, relay.recv_from(&mut packet)).await
         && tokio::time::Instant::now() < end
     {
@@ -195,6 +196,7 @@ async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration
             // A Retry packet (RFC 9000, 17.2.5).
             relay.send_to(&packet[..size], caller).await?;
         } else if packet[0] & 0b1000_0000 != 0 {
+            end = end.min(tokio::time::Instant::now() + time);
             // The caller's connection id.
             begun.insert(packet[6..][..usize::from(packet[5])].to_vec());
         }
