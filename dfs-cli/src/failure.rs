@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use dfs_common::ErrorCode;
+use dfs_common::cause::with_sources;
 
 /// Exit codes of every command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +63,7 @@ impl Failure {
 
     /// The message in one line: causes are joined, and line breaks in them are removed.
     pub(crate) fn line(&self) -> String {
-        let parts: Vec<_> = format!("{:#}", self.error)
+        let parts: Vec<_> = with_sources(&*self.error)
             .lines()
             .map(|line| line.trim().to_owned())
             .filter(|line| !line.is_empty())

@@ -8,6 +8,7 @@
 
 pub mod access;
 pub mod backoff;
+pub mod cause;
 pub mod chain;
 pub mod codec;
 pub mod config;
@@ -37,6 +38,7 @@ pub mod wire;
 
 pub use access::{AccessEpoch, AccessKey, AccessList, Capability, Permissions, PrincipalName, Rights, User, UserId};
 pub use backoff::Backoff;
+pub use cause::Cause;
 pub use chain::{
     ChainCondition, ChainInfo, ChainMember, ChainTable, Duty, MemberState, MetaPlace, NodeInfo, Rest, RoutingTable,
 };

@@ -4,26 +4,32 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use dfs_common::{ErrorCode, MetaId, Reason};
+use dfs_common::{Cause, ErrorCode, MetaId, Reason};
 
 use super::state_machine::MachineError;
 use super::types::MAX_COMMAND_SIZE_BYTES;
 
 /// An error of the log, the votes or the snapshots on disk.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum LogError {
     #[error("{doing} {}: {source}", path.display())]
     Io {
         doing: &'static str,
         path: PathBuf,
-        source: std::io::Error,
+        /// An [`std::io::Error`], shared with the callers that the failure stops later.
+        source: Cause,
     },
     /// Durable bytes have changed since they were written. Entries may be lost, so this server must
     /// be rebuilt from its peers.
     #[error(
         "{} is damaged at byte {offset}: {detail}; this server must be rebuilt from the others", path.display()
     )]
-    Rot { path: PathBuf, offset: u64, detail: String },
+    Rot {
+        path: PathBuf,
+        offset: u64,
+        #[source]
+        detail: Cause,
+    },
     #[error("{} has format version {found}, this program reads {known}: start the newer program", path.display())]
     Version { path: PathBuf, found: u32, known: u32 },
     #[error("{} belongs to cluster {found}, not to {expected}: check the data directory", path.display())]
@@ -35,13 +41,9 @@ pub enum LogError {
     /// An earlier write or fsync failed. It is never retried, because the kernel may already have
     /// dropped the data that it could not write.
     #[error("the log stopped after an I/O error: {0}; restart this server, and rebuild it if its disk is failing")]
-    Poisoned(String),
+    Poisoned(#[source] Cause),
     #[error("sealing or opening at byte {offset} of {}: {source}", path.display())]
-    Seal {
-        path: PathBuf,
-        offset: u64,
-        source: MachineError,
-    },
+    Seal { path: PathBuf, offset: u64, source: Cause },
     #[error("log entry {index} is not here (the log holds {first} up to {next})")]
     NotHere { index: u64, first: u64, next: u64 },
     #[error("a log entry of {0} bytes is over the limit")]
@@ -51,7 +53,11 @@ pub enum LogError {
 impl LogError {
     pub(super) fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         let path = path.to_path_buf();
-        move |source| Self::Io { doing, path, source }
+        move |source| Self::Io {
+            doing,
+            path,
+            source: source.into(),
+        }
     }
 }
 
@@ -73,7 +79,7 @@ pub(super) enum Refusal {
     #[error(transparent)]
     NotDurable(LogError),
     #[error("this server's disk: {0}")]
-    NoRoom(std::io::Error),
+    NoRoom(#[source] std::io::Error),
     #[error("meta-{from} sent a consensus message of unknown kind {kind}")]
     UnknownKind { from: MetaId, kind: u8 },
 }
@@ -102,7 +108,7 @@ pub enum ConsensusError {
     #[error("a command of {0} bytes is over the limit of {max}", max = MAX_COMMAND_SIZE_BYTES)]
     TooBig(usize),
     #[error("consensus stopped on this server: {0}")]
-    Stopped(String),
+    Stopped(#[source] Cause),
     /// The applied state is ahead of the log and the snapshots, so it cannot be trusted. Delete it,
     /// open it empty, and start again.
     #[error(
@@ -111,14 +117,14 @@ pub enum ConsensusError {
     StateAhead { position: String, log: String },
     /// The position of the applied state cannot be decoded. Delete the state, as for `StateAhead`.
     #[error("the applied state's position cannot be read: {0}; delete the state and start again")]
-    StateUnreadable(String),
+    StateUnreadable(#[source] dfs_common::Error),
     /// The log begins after the applied state, and no snapshot covers the gap.
     #[error("log entries {from} up to {to} are in no snapshot; this server must be rebuilt from the others")]
     Gap { from: u64, to: u64 },
     #[error(transparent)]
     Log(#[from] LogError),
     #[error("the state machine failed: {0}")]
-    Machine(MachineError),
+    Machine(#[source] MachineError),
 }
 
 impl ConsensusError {

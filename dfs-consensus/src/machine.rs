@@ -42,9 +42,7 @@ fn blocking<R>(work: impl FnOnce() -> R) -> R {
 fn read_position(machine: &dyn StateMachine) -> Result<Position, ConsensusError> {
     match machine.position().map_err(ConsensusError::Machine)? {
         None => Ok(Position::default()),
-        Some(bytes) => {
-            dfs_common::codec::decode(&bytes).map_err(|error| ConsensusError::StateUnreadable(error.to_string()))
-        }
+        Some(bytes) => dfs_common::codec::decode(&bytes).map_err(ConsensusError::StateUnreadable),
     }
 }
 
@@ -171,7 +169,7 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
             self.log
                 .durable(last)
                 .await
-                .map_err(|error| StorageError::from(StorageIOError::apply(last, AnyError::new(&error))))?;
+                .map_err(|error| StorageError::from(StorageIOError::apply(last, AnyError::error(error))))?;
         }
         let commands = |entry: &Entry| match &entry.payload {
             EntryPayload::Normal(batch) => batch.0.len(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::MetaId;
+use dfs_common::{Cause, MetaId};
 use dfs_tasks::panic_if_requested;
 use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -36,8 +36,8 @@ pub(super) struct Proposal {
 
 pub(super) type BarrierReply = oneshot::Sender<Result<(), ConsensusError>>;
 
-pub(super) fn stopped(error: impl std::fmt::Display) -> ConsensusError {
-    ConsensusError::Stopped(error.to_string())
+pub(super) fn stopped(error: impl Into<Cause>) -> ConsensusError {
+    ConsensusError::Stopped(error.into())
 }
 
 pub(super) fn not_leader(leader: Option<u64>) -> ConsensusError {
@@ -105,6 +105,7 @@ fn answer(batch: Vec<Proposal>, result: Result<Vec<Vec<u8>>, ConsensusError>) {
             }
         }
         Err(error) => {
+            let error = Arc::new(error);
             for proposal in batch {
                 let _ = proposal.reply.send(Err(same(&error)));
             }
@@ -112,11 +113,13 @@ fn answer(batch: Vec<Proposal>, result: Result<Vec<Vec<u8>>, ConsensusError>) {
     }
 }
 
-/// Errors have sources that cannot be cloned. A batch can only fail with these two kinds.
-fn same(error: &ConsensusError) -> ConsensusError {
-    match error {
-        ConsensusError::NotLeader { leader } => ConsensusError::NotLeader { leader: *leader },
-        other => stopped(other),
+/// The error for one of several callers. Errors cannot be cloned, so the callers share it as their
+/// source, unless its kind tells them to retry.
+fn same(error: &Arc<ConsensusError>) -> ConsensusError {
+    match **error {
+        ConsensusError::NotLeader { leader } => ConsensusError::NotLeader { leader },
+        ConsensusError::Timeout(ms) => ConsensusError::Timeout(ms),
+        _ => stopped(Arc::clone(error)),
     }
 }
 
@@ -134,12 +137,9 @@ pub(super) async fn confirm_reads(raft: Raft, mut asked: mpsc::Receiver<BarrierR
             Ok(Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)))) => Err(not_leader(None)),
             Ok(Err(RaftError::Fatal(fatal))) => Err(stopped(fatal)),
         };
+        let result = result.map_err(Arc::new);
         for reply in waiting.drain(..) {
-            let _ = reply.send(match &result {
-                Ok(()) => Ok(()),
-                Err(ConsensusError::Timeout(ms)) => Err(ConsensusError::Timeout(*ms)),
-                Err(error) => Err(same(error)),
-            });
+            let _ = reply.send(result.as_ref().copied().map_err(same));
         }
     }
 }

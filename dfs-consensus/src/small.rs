@@ -107,7 +107,7 @@ impl<T: Serialize + DeserializeOwned + Clone> SmallFile<T> {
                 this.value = Some(dfs_common::codec::decode(value).map_err(|error| LogError::Rot {
                     path: this.path.clone(),
                     offset: 0,
-                    detail: error.to_string(),
+                    detail: error.into(),
                 })?);
                 // One sector may be torn or rotten. Make both sound again before anybody relies on
                 // the value.
@@ -149,7 +149,7 @@ impl<T: Serialize + DeserializeOwned + Clone> SmallFile<T> {
 
     fn write_sectors(&mut self) -> Result<(), LogError> {
         if self.poisoned {
-            return Err(LogError::Poisoned(self.path.display().to_string()));
+            return Err(LogError::Poisoned(self.path.display().to_string().into()));
         }
         let too_big = |_| LogError::TooBig(SECTOR_BYTES);
         let bytes = match &self.value {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use dfs_common::{ClusterId, DiskCall};
+use dfs_common::{Cause, ClusterId, DiskCall};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -150,7 +150,7 @@ impl<'a> FrameWriter<'a> {
             .map_err(|source| LogError::Seal {
                 path: self.path.to_path_buf(),
                 offset: self.offset,
-                source,
+                source: source.into(),
             })?;
         if sealed.len() > MAX_FRAME_BYTES {
             return Err(LogError::TooBig(sealed.len()));
@@ -257,7 +257,7 @@ impl FrameReader {
         Ok(this)
     }
 
-    fn rot(&self, detail: impl Into<String>) -> LogError {
+    fn rot(&self, detail: impl Into<Cause>) -> LogError {
         LogError::Rot {
             path: self.path.clone(),
             offset: self.offset,
@@ -296,14 +296,14 @@ impl FrameReader {
         let plain = self.sealer.open(&aad, &sealed).map_err(|source| LogError::Seal {
             path: self.path.clone(),
             offset: self.offset,
-            source,
+            source: source.into(),
         })?;
         self.number += 1;
         if kind == ROWS {
             self.rows = plain;
             self.at = 0;
         } else {
-            self.meta = Some(dfs_common::codec::decode(&plain).map_err(|error| self.rot(error.to_string()))?);
+            self.meta = Some(dfs_common::codec::decode(&plain).map_err(|error| self.rot(error))?);
         }
         Ok(())
     }
@@ -560,7 +560,7 @@ impl Snapshots {
             return Err(LogError::Rot {
                 path: temporary.to_path_buf(),
                 offset: 0,
-                detail: format!("it holds {found}, not {meta}"),
+                detail: format!("it holds {found}, not {meta}").into(),
             });
         }
         let (index, term) = meta.last_log_id.map_or((0, 0), |id| (id.index, id.leader_id.term));

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::Path;
 
-use dfs_common::{CertificateIssue, ClusterId, NodeName, Role};
+use dfs_common::{Cause, CertificateIssue, ClusterId, NodeName, Role};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
     PKCS_ED25519, SanType,
@@ -105,7 +105,7 @@ impl CertificateAuthority {
         let key_path = directory.join("ca.key");
         let key = KeyPair::from_pem(&text(&key_path)?).map_err(|error| CryptoError::BadFile {
             path: key_path,
-            reason: error.to_string(),
+            reason: error.into(),
         })?;
         let certificate = first_certificate(&certificate_pem, &directory.join("ca.pem"))?;
         let (cluster, _) = split_uri(&uri_of(&certificate)?)?;
@@ -169,7 +169,7 @@ impl Credentials {
         let identity = identity_of(&first_certificate(&certificate_pem, &certificate_path)?).map_err(|error| {
             CryptoError::BadFile {
                 path: certificate_path,
-                reason: error.to_string(),
+                reason: error.into(),
             }
         })?;
         Ok(Self {
@@ -221,7 +221,7 @@ impl Credentials {
     pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>> {
         PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(|error| CryptoError::BadFile {
             path: "key.pem".into(),
-            reason: error.to_string(),
+            reason: error.into(),
         })
     }
 }
@@ -238,7 +238,7 @@ pub fn read_certificate(path: &Path) -> Result<CertificateDer<'static>> {
 /// `dfs://<cluster>/<role>/<number>/<issue>`.
 pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<PeerIdentity> {
     let (cluster, rest) = split_uri(&uri_of(certificate)?)?;
-    let bad = || CryptoError::BadCertificate(format!("{rest:?} is neither role/number nor role/number/issue"));
+    let bad = || CryptoError::BadCertificate(format!("{rest:?} is neither role/number nor role/number/issue").into());
     let (role, number) = rest.split_once('/').ok_or_else(bad)?;
     let (number, issue) = number.split_once('/').unwrap_or((number, "0"));
     let role: Role = role.parse().map_err(|_| bad())?;
@@ -252,10 +252,10 @@ pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<PeerIdentity> {
 
 fn uri_of(certificate: &CertificateDer<'_>) -> Result<String> {
     let (_, parsed) =
-        X509Certificate::from_der(certificate).map_err(|error| CryptoError::BadCertificate(error.to_string()))?;
+        X509Certificate::from_der(certificate).map_err(|error| CryptoError::BadCertificate(error.into()))?;
     let names = parsed
         .subject_alternative_name()
-        .map_err(|error| CryptoError::BadCertificate(error.to_string()))?;
+        .map_err(|error| CryptoError::BadCertificate(error.into()))?;
     names
         .iter()
         .flat_map(|names| &names.value.general_names)
@@ -263,11 +263,11 @@ fn uri_of(certificate: &CertificateDer<'_>) -> Result<String> {
             GeneralName::URI(uri) if uri.starts_with("dfs://") => Some((*uri).to_owned()),
             _ => None,
         })
-        .ok_or_else(|| CryptoError::BadCertificate("it has no dfs:// name".to_owned()))
+        .ok_or_else(|| CryptoError::BadCertificate("it has no dfs:// name".into()))
 }
 
 fn split_uri(uri: &str) -> Result<(ClusterId, String)> {
-    let bad = || CryptoError::BadCertificate(format!("{uri:?} is not dfs://cluster/role/number"));
+    let bad = || CryptoError::BadCertificate(format!("{uri:?} is not dfs://cluster/role/number").into());
     let (cluster, rest) = uri
         .strip_prefix("dfs://")
         .and_then(|rest| rest.split_once('/'))
@@ -286,9 +286,9 @@ fn validity(params: &mut CertificateParams) {
 
 fn text(path: &Path) -> Result<Zeroizing<String>> {
     let bytes = file::read(path)?;
-    let text = std::str::from_utf8(&bytes).map_err(|_| CryptoError::BadFile {
+    let text = std::str::from_utf8(&bytes).map_err(|error| CryptoError::BadFile {
         path: path.to_path_buf(),
-        reason: "not PEM".to_owned(),
+        reason: Cause::described("not PEM", error),
     })?;
     Ok(Zeroizing::new(text.to_owned()))
 }
@@ -296,7 +296,7 @@ fn text(path: &Path) -> Result<Zeroizing<String>> {
 fn first_certificate(pem: &str, path: &Path) -> Result<CertificateDer<'static>> {
     CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|error| CryptoError::BadFile {
         path: path.to_path_buf(),
-        reason: format!("no certificate in PEM: {error}"),
+        reason: Cause::context("no certificate in PEM", error),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use dfs_common::{BlockIndex, ChunkIndex, Error, ErrorCode};
+use dfs_common::{BlockIndex, Cause, ChunkIndex, Error, ErrorCode};
 
 pub type Result<T, E = CryptoError> = std::result::Result<T, E>;
 
@@ -20,13 +20,17 @@ pub enum CryptoError {
     #[error("the sealed bytes have {actual} B, expected {expected} B")]
     WrongLength { expected: usize, actual: usize },
     #[error("the operating system provides no randomness: {0}")]
-    NoRandomness(String),
+    NoRandomness(#[source] Cause),
     #[error("{path}: {source}; check that the credentials directory of the configuration is complete and readable")]
     File { path: PathBuf, source: std::io::Error },
     #[error("{path}: {reason}")]
-    BadFile { path: PathBuf, reason: String },
+    BadFile {
+        path: PathBuf,
+        #[source]
+        reason: Cause,
+    },
     #[error("not a dfs certificate: {0}")]
-    BadCertificate(String),
+    BadCertificate(#[source] Cause),
     #[error("certificates cannot be created: {0}")]
     Generation(#[from] rcgen::Error),
     #[error("TLS: {0}")]
@@ -52,5 +56,5 @@ impl From<CryptoError> for Error {
 
 /// Fills `bytes` with randomness from the operating system.
 pub(crate) fn random(bytes: &mut [u8]) -> Result<()> {
-    getrandom::fill(bytes).map_err(|error| CryptoError::NoRandomness(error.to_string()))
+    getrandom::fill(bytes).map_err(|error| CryptoError::NoRandomness(error.into()))
 }

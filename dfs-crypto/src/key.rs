@@ -190,7 +190,7 @@ pub(crate) fn load_hex(path: &Path) -> Result<[u8; KEY_SIZE_BYTES]> {
     let mut key = [0; KEY_SIZE_BYTES];
     hex::decode_to_slice(text.trim_ascii(), &mut key).map_err(|_| CryptoError::BadFile {
         path: path.to_path_buf(),
-        reason: "not a key of 64 hex digits".to_owned(),
+        reason: "not a key of 64 hex digits".into(),
     })?;
     Ok(key)
 }

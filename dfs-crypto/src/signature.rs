@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
+use dfs_common::Cause;
 use rustls::RootCertStore;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -28,7 +29,7 @@ impl std::fmt::Debug for Signer {
 impl Signer {
     pub fn new(credentials: &Credentials) -> Result<Self> {
         let key = Ed25519KeyPair::from_pkcs8_maybe_unchecked(credentials.key()?.secret_der())
-            .map_err(|error| CryptoError::BadCertificate(format!("its key does not sign: {error}")))?;
+            .map_err(|error| CryptoError::BadCertificate(Cause::context("its key does not sign", error)))?;
         Ok(Self {
             key,
             certificate: credentials.certificate()?,
@@ -58,15 +59,15 @@ impl Verifier {
     /// # Errors
     /// `BadCertificate` unless this authority has issued the certificate. Both are in DER.
     pub fn new(authority: &[u8], certificate: &[u8]) -> Result<Self> {
-        let bad = |error: &dyn std::fmt::Display| CryptoError::BadCertificate(error.to_string());
         let certificate = CertificateDer::from(certificate);
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from(authority.to_vec()))?;
         WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(default_provider()))
             .build()
-            .map_err(|error| bad(&error))?
+            .map_err(|error| CryptoError::BadCertificate(error.into()))?
             .verify_client_cert(&certificate, &[], UnixTime::now())?;
-        let (_, parsed) = X509Certificate::from_der(&certificate).map_err(|error| bad(&error))?;
+        let (_, parsed) =
+            X509Certificate::from_der(&certificate).map_err(|error| CryptoError::BadCertificate(error.into()))?;
         Ok(Self {
             identity: identity_of(&certificate)?,
             public_key: parsed.public_key().subject_public_key.data.to_vec(),

@@ -16,7 +16,7 @@ pub fn server_config(credentials: &Credentials, alpn: &[u8]) -> Result<ServerCon
     let provider = Arc::new(default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(credentials)?), Arc::clone(&provider))
         .build()
-        .map_err(|error| CryptoError::BadCertificate(error.to_string()))?;
+        .map_err(|error| CryptoError::BadCertificate(error.into()))?;
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .with_client_cert_verifier(verifier)

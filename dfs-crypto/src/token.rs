@@ -5,7 +5,7 @@
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use dfs_common::token::TOKEN_MAX_BYTES;
-use dfs_common::{ClusterId, Error, ErrorCode};
+use dfs_common::{Cause, ClusterId, Error, ErrorCode};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation, dangerous, decode, decode_header, encode};
@@ -51,7 +51,7 @@ pub struct Confirmation {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum TokenError {
     #[error("this is not a dfs token: {0}")]
-    Malformed(String),
+    Malformed(#[source] Cause),
     #[error("the token is signed with {0}; only EdDSA is accepted")]
     Algorithm(String),
     #[error("the token is signed with an unknown key; is it from another cluster?")]
@@ -95,7 +95,7 @@ impl std::fmt::Debug for Signer {
 impl Signer {
     /// A new key as PKCS #8.
     pub fn generate() -> Result<Zeroizing<Vec<u8>>> {
-        let failed = |_| CryptoError::NoRandomness("for a key that signs tokens".to_owned());
+        let failed = |error| CryptoError::NoRandomness(Cause::described("for a key that signs tokens", error));
         let key = Ed25519KeyPair::generate().map_err(failed)?;
         Ok(Zeroizing::new(key.to_pkcs8().map_err(failed)?.as_ref().to_vec()))
     }
@@ -134,34 +134,37 @@ fn base64_url(bytes: &[u8]) -> String {
     base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes)
 }
 
+fn malformed(cause: impl Into<Cause>) -> TokenError {
+    TokenError::Malformed(cause.into())
+}
+
 /// Verifies signature, cluster and time, in seconds since 1970.
 ///
 /// # Errors
 /// The first reason against the token.
 pub fn verify(text: &str, public_keys: &str, cluster: ClusterId, now: u64) -> Result<Claims, TokenError> {
-    let malformed = |error: &dyn std::fmt::Display| TokenError::Malformed(error.to_string());
     if text.len() > TOKEN_MAX_BYTES {
-        return Err(malformed(&"it is too long"));
+        return Err(malformed("it is too long"));
     }
-    let keys: JwkSet = serde_json::from_str(public_keys).map_err(|error| malformed(&error))?;
+    let keys: JwkSet = serde_json::from_str(public_keys).map_err(malformed)?;
     let header = decode_header(text).map_err(|error| match error.kind() {
         ErrorKind::UnsupportedAlgorithm | ErrorKind::InvalidAlgorithmName => {
             TokenError::Algorithm("something else".to_owned())
         }
-        _ => malformed(&error),
+        _ => malformed(error),
     })?;
     if header.alg != Algorithm::EdDSA {
         return Err(TokenError::Algorithm(format!("{:?}", header.alg)));
     }
     let key = header.kid.as_deref().and_then(|id| keys.find(id));
-    let key = DecodingKey::from_jwk(key.ok_or(TokenError::UnknownKey)?).map_err(|error| malformed(&error))?;
+    let key = DecodingKey::from_jwk(key.ok_or(TokenError::UnknownKey)?).map_err(malformed)?;
     // Times, issuer and audience are checked below, against the group's clock.
     let mut validation = Validation::new(Algorithm::EdDSA);
     validation.required_spec_claims.clear();
     (validation.validate_exp, validation.validate_aud) = (false, false);
     let decoded = decode::<Claims>(text, &key, &validation).map_err(|error| match error.kind() {
         ErrorKind::InvalidSignature => TokenError::Signature,
-        _ => malformed(&error),
+        _ => malformed(error),
     })?;
     let claims = decoded.claims;
     let expected = issuer(cluster);
@@ -180,9 +183,7 @@ pub fn verify(text: &str, public_keys: &str, cluster: ClusterId, now: u64) -> Re
 /// What a token says, without any check.
 pub fn inspect(text: &str) -> Result<Claims, TokenError> {
     let decoded = dangerous::insecure_decode::<Claims>(text);
-    decoded
-        .map(|decoded| decoded.claims)
-        .map_err(|error| TokenError::Malformed(error.to_string()))
+    decoded.map(|decoded| decoded.claims).map_err(malformed)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use dfs_common::wire::{Hello, Introduction, Lane};
-use dfs_common::{NodeName, codec};
+use dfs_common::{Cause, NodeName, codec};
 use dfs_crypto::certificate::{PeerIdentity, dns_name};
 use dfs_crypto::identity_of;
 use quinn::{Connection, ConnectionError, VarInt};
@@ -48,15 +48,15 @@ pub(crate) struct Standing {
 }
 
 impl There {
-    pub(crate) fn unreachable(&self, reason: &(dyn std::fmt::Display + Sync)) -> NetError {
+    pub(crate) fn unreachable(&self, reason: impl Into<Cause>) -> NetError {
         NetError::Unreachable {
             peer: self.name,
             address: self.address,
-            reason: reason.to_string(),
+            reason: reason.into(),
         }
     }
 
-    pub(crate) fn refused(&self, reason: String) -> NetError {
+    pub(crate) fn refused(&self, reason: Cause) -> NetError {
         NetError::Refused {
             peer: self.name,
             address: self.address,
@@ -71,7 +71,7 @@ impl There {
             Ok(()) => Ok(standing),
             Err(reason) => {
                 standing.connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());
-                Err(self.refused(reason))
+                Err(self.refused(reason.into()))
             }
         }
     }
@@ -87,35 +87,38 @@ impl There {
         let local = self
             .local
             .upgrade()
-            .ok_or_else(|| self.unreachable(&"this process closed its endpoint"))?;
+            .ok_or_else(|| self.unreachable("this process closed its endpoint"))?;
         timeout(CONNECT_TIMEOUT, self.connect_from(&local, lane))
             .await
-            .unwrap_or_else(|_| Err(self.unreachable(&"no answer to the handshake")))
+            .unwrap_or_else(|_| Err(self.unreachable("no answer to the handshake")))
     }
 
     async fn connect_from(&self, local: &Local, lane: Lane) -> Result<Standing, NetError> {
         let classify = |error: ConnectionError| match refusal(&error) {
             Some(reason) => self.refused(reason),
-            None => self.unreachable(&error),
+            None => self.unreachable(error),
         };
         let connecting = local
             .quic
             .connect_with(local.client_config(self.address), self.address, &dns_name(self.name))
-            .map_err(|error| self.unreachable(&error))?;
+            .map_err(|error| self.unreachable(error))?;
         let connection = connecting.await.map_err(classify)?;
         let identity = peer_certificate(&connection).and_then(|certificate| identity_of(&certificate).ok());
         let identity = match identity {
             Some(identity) if identity.cluster == local.cluster && identity.name == self.name => identity,
             Some(identity) => {
                 connection.close(VarInt::from_u32(REFUSED), b"not who was called");
-                return Err(self.refused(format!(
-                    "its certificate is of {} in cluster {}",
-                    identity.name, identity.cluster
-                )));
+                return Err(self.refused(
+                    format!(
+                        "its certificate is of {} in cluster {}",
+                        identity.name, identity.cluster
+                    )
+                    .into(),
+                ));
             }
             None => {
                 connection.close(VarInt::from_u32(REFUSED), b"no dfs certificate");
-                return Err(self.refused("its certificate is not a dfs certificate".to_owned()));
+                return Err(self.refused("its certificate is not a dfs certificate".into()));
             }
         };
         local.socket.met(self.address.ip());
@@ -128,11 +131,11 @@ impl There {
         ))?;
         let answer = async {
             let (mut send, mut recv) = connection.open_bi().await.map_err(classify)?;
-            send.write_all(&hello).await.map_err(|error| self.unreachable(&error))?;
+            send.write_all(&hello).await.map_err(|error| self.unreachable(error))?;
             let _ = send.finish();
             recv.read_to_end(HELLO_MAX_BYTES)
                 .await
-                .map_err(|error| self.unreachable(&error))
+                .map_err(|error| self.unreachable(error))
         };
         let answer: Result<Vec<u8>, NetError> = answer.await;
         let answer = match (answer, connection.close_reason()) {
@@ -145,10 +148,13 @@ impl There {
         let protocol = hello.protocols.common(local.protocols);
         let Some(protocol) = protocol.filter(|_| hello.cluster == local.cluster) else {
             connection.close(VarInt::from_u32(REFUSED), b"another protocol or cluster");
-            return Err(self.refused(format!(
-                "it speaks {} for cluster {}, this is {} for cluster {}",
-                hello.protocols, hello.cluster, local.protocols, local.cluster
-            )));
+            return Err(self.refused(
+                format!(
+                    "it speaks {} for cluster {}, this is {} for cluster {}",
+                    hello.protocols, hello.cluster, local.protocols, local.cluster
+                )
+                .into(),
+            ));
         };
         // A caller reads its responses as they arrive, so its receive window need not be small.
         connection.set_receive_window(VarInt::from_u32(SERVER_WINDOW_BYTES));
@@ -162,19 +168,18 @@ impl There {
 }
 
 /// The reason why a connection was refused. `None` if it was merely lost.
-pub(crate) fn refusal(error: &ConnectionError) -> Option<String> {
-    match error {
-        ConnectionError::TransportError(error) if CRYPTO_ERRORS.contains(&u64::from(error.code)) => {
-            Some(error.to_string())
-        }
+pub(crate) fn refusal(error: &ConnectionError) -> Option<Cause> {
+    let text = match error {
+        ConnectionError::TransportError(error) if CRYPTO_ERRORS.contains(&u64::from(error.code)) => error.to_string(),
         ConnectionError::ConnectionClosed(close) if CRYPTO_ERRORS.contains(&u64::from(close.error_code)) => {
-            Some(close.to_string())
+            close.to_string()
         }
         ConnectionError::ApplicationClosed(close) if close.error_code == VarInt::from_u32(REFUSED) => {
-            Some(String::from_utf8_lossy(&close.reason).into_owned())
+            String::from_utf8_lossy(&close.reason).into_owned()
         }
-        _ => None,
-    }
+        _ => return None,
+    };
+    Some(Cause::described(text, error.clone()))
 }
 
 pub(crate) fn peer_certificate(connection: &Connection) -> Option<CertificateDer<'static>> {

@@ -169,6 +169,6 @@ impl Endpoint {
 
 fn draw_incarnation() -> Result<Incarnation, NetError> {
     let mut bytes = [0; 8];
-    getrandom::fill(&mut bytes).map_err(|error| NetError::Credentials(format!("no randomness: {error}")))?;
+    getrandom::fill(&mut bytes).map_err(NetError::no_randomness)?;
     Ok(Incarnation(u64::from_le_bytes(bytes)))
 }

@@ -3,12 +3,16 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use dfs_common::{Error, ErrorCode, NodeName};
+use dfs_common::{Cause, Error, ErrorCode, NodeName};
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum NetError {
     #[error("{address}: {reason}")]
-    Bind { address: SocketAddr, reason: String },
+    Bind {
+        address: SocketAddr,
+        #[source]
+        reason: Cause,
+    },
     #[error("{peer} at {address} did not answer within {} ms", deadline.as_millis())]
     Timeout {
         peer: NodeName,
@@ -19,7 +23,8 @@ pub enum NetError {
     Unreachable {
         peer: NodeName,
         address: SocketAddr,
-        reason: String,
+        #[source]
+        reason: Cause,
     },
     /// The peer's host answers, but the process is not running.
     #[error("{peer} at {address} cannot be reached: nobody listens there")]
@@ -31,12 +36,23 @@ pub enum NetError {
     Refused {
         peer: NodeName,
         address: SocketAddr,
-        reason: String,
+        #[source]
+        reason: Cause,
     },
     #[error("{0}")]
     Remote(#[from] Error),
     #[error("credentials: {0}")]
-    Credentials(String),
+    Credentials(#[source] Cause),
+}
+
+impl NetError {
+    pub(crate) fn credentials(cause: impl Into<Cause>) -> Self {
+        Self::Credentials(cause.into())
+    }
+
+    pub(crate) fn no_randomness(error: getrandom::Error) -> Self {
+        Self::Credentials(Cause::context("no randomness", error))
+    }
 }
 
 impl From<NetError> for Error {

@@ -39,15 +39,14 @@ impl Local {
         listen: SocketAddr,
         incarnation: Incarnation,
     ) -> Result<Self, NetError> {
-        let bad = |error: &dyn std::fmt::Display| NetError::Credentials(error.to_string());
-        let server = tls::server_config(credentials, ALPN).map_err(|error| bad(&error))?;
-        let client = tls::client_config(credentials, ALPN).map_err(|error| bad(&error))?;
-        let server_crypto = Arc::new(QuicServerConfig::try_from(server).map_err(|error| bad(&error))?);
-        let client_crypto = Arc::new(QuicClientConfig::try_from(client).map_err(|error| bad(&error))?);
+        let server = tls::server_config(credentials, ALPN).map_err(NetError::credentials)?;
+        let client = tls::client_config(credentials, ALPN).map_err(NetError::credentials)?;
+        let server_crypto = Arc::new(QuicServerConfig::try_from(server).map_err(NetError::credentials)?);
+        let client_crypto = Arc::new(QuicClientConfig::try_from(client).map_err(NetError::credentials)?);
         let socket = transport::socket(listen).await?;
         let fail = |error: std::io::Error| NetError::Bind {
             address: listen,
-            reason: error.to_string(),
+            reason: error.into(),
         };
         // Nothing is accepted before `accept_connections`: a process that only sends requests must
         // not collect handshakes of strangers.

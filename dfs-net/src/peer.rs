@@ -251,17 +251,17 @@ impl PeerInner {
             let trace = trace::current().unwrap_or_else(trace::draw);
             let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
             match frame::write(&mut send.0, deadline_ms, &frame::origin(trace), header, payload).await {
-                Ok(()) => send.0.finish().map_err(|error| self.there.unreachable(&error))?,
+                Ok(()) => send.0.finish().map_err(|error| self.there.unreachable(error))?,
                 // The peer has answered already and does not need the rest of the request.
                 Err(WriteError::Stopped(_)) => {}
-                Err(error) => return Err(self.there.unreachable(&error)),
+                Err(error) => return Err(self.there.unreachable(error)),
             }
             let broken = |error: FrameError| match error {
                 FrameError::TooBig { .. } => {
                     let peer = self.there.name;
                     NetError::Remote(BadMessage::Answer { peer, error }.into())
                 }
-                _ => self.there.unreachable(&error),
+                _ => self.there.unreachable(error),
             };
             let prefix = frame::read_prefix(&mut recv).await.map_err(broken)?;
             let answer = frame::read_body(&mut recv, prefix).await.map_err(broken)?;
@@ -302,10 +302,10 @@ impl PeerInner {
         let done = attempt
             .wait_for(Option::is_some)
             .await
-            .map_err(|_| self.there.unreachable(&"the attempt to connect was abandoned"))?;
+            .map_err(|_| self.there.unreachable("the attempt to connect was abandoned"))?;
         let result = done
             .clone()
-            .unwrap_or_else(|| Err(self.there.unreachable(&"no attempt")));
+            .unwrap_or_else(|| Err(self.there.unreachable("no attempt")));
         if let Ok(standing) = &result {
             self.keep_watch(standing.met);
         }

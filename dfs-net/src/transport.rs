@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::Cause;
 use quinn::congestion::CubicConfig;
 use quinn::{EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 use rustix::net::sockopt;
@@ -130,10 +131,11 @@ pub(crate) async fn socket(listen: SocketAddr) -> Result<UdpSocket, NetError> {
     let socket = bind(listen).await.map_err(|error| {
         let reason = match error.kind() {
             std::io::ErrorKind::AddrInUse => {
-                "the port is in use by another process; stop it or choose another port".to_owned()
+                let advice = "the port is in use by another process; stop it or choose another port";
+                Cause::described(advice, error)
             }
-            std::io::ErrorKind::AddrNotAvailable => "this host does not have that address".to_owned(),
-            _ => error.to_string(),
+            std::io::ErrorKind::AddrNotAvailable => Cause::described("this host does not have that address", error),
+            _ => error.into(),
         };
         NetError::Bind {
             address: listen,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-use dfs_common::ClusterId;
+use dfs_common::{Cause, ClusterId};
 use parking_lot::Mutex;
 
 use super::record::{Found, aad, decode_record};
@@ -211,7 +211,7 @@ impl Log {
     }
 
     fn read_record(&self, id: LogId, location: Location, file: &File, path: &Path) -> Result<Entry, LogError> {
-        let rot = |detail: String| LogError::Rot {
+        let rot = |detail: Cause| LogError::Rot {
             path: path.to_path_buf(),
             offset: location.offset,
             detail,
@@ -225,7 +225,7 @@ impl Log {
             Found::Bad(what) => return Err(rot(what.into())),
         };
         if header.log_id() != id {
-            return Err(rot(format!("entry {} instead of {id}", header.log_id())));
+            return Err(rot(format!("entry {} instead of {id}", header.log_id()).into()));
         }
         let plain = self
             .sealer
@@ -233,9 +233,9 @@ impl Log {
             .map_err(|source| LogError::Seal {
                 path: path.to_path_buf(),
                 offset: location.offset,
-                source,
+                source: source.into(),
             })?;
-        let payload = dfs_common::codec::decode(&plain).map_err(|error| rot(error.to_string()))?;
+        let payload = dfs_common::codec::decode(&plain).map_err(|error| rot(error.into()))?;
         Ok(Entry { log_id: id, payload })
     }
 

@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
 use std::time::Duration;
 
+use dfs_common::Cause;
 use openraft::storage::{LogFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{ErrorSubject, ErrorVerb, OptionalSend, StorageIOError};
 
@@ -37,7 +38,7 @@ async fn blocking<R: Send + 'static>(
 ) -> Result<R, LogError> {
     tokio::task::spawn_blocking(work)
         .await
-        .unwrap_or_else(|error| Err(LogError::Poisoned(format!("a log task ended early: {error}"))))
+        .unwrap_or_else(|error| Err(LogError::Poisoned(Cause::context("a log task ended early", error))))
 }
 
 impl LogStore {

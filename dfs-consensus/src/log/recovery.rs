@@ -111,7 +111,7 @@ impl Recovered {
             let end = replay.segment(&header, &bytes, place).map_err(|damage| LogError::Rot {
                 path: path.clone(),
                 offset: damage.offset,
-                detail: damage.detail,
+                detail: damage.detail.into(),
             })?;
             let file = File::options()
                 .read(true)

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use dfs_common::Cause;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -54,7 +55,7 @@ pub(super) struct Table {
     /// Entries below this index are not cached.
     pub(super) cached_from: u64,
     pub(super) cached_bytes: usize,
-    pub(super) poisoned: Option<String>,
+    pub(super) poisoned: Option<Cause>,
     /// Since when entries have been waiting while the disk has written nothing.
     pub(super) unsynced_since: Option<Instant>,
 }
@@ -116,11 +117,11 @@ impl Shared {
         }
     }
 
-    pub(super) fn poisoned(&self) -> Option<String> {
+    pub(super) fn poisoned(&self) -> Option<Cause> {
         self.table.lock().poisoned.clone()
     }
 
-    pub(super) fn poison(&self, reason: String) {
+    pub(super) fn poison(&self, reason: Cause) {
         self.table.lock().poisoned.get_or_insert(reason);
         self.wake_waiters();
     }

@@ -169,7 +169,7 @@ impl Writer {
         }
         work(self).inspect_err(|error| {
             tracing::error!(%error, "the metadata log stops");
-            self.shared.poison(error.to_string());
+            self.shared.poison(error.clone().into());
         })
     }
 
@@ -228,7 +228,7 @@ impl Writer {
                 .map_err(|source| LogError::Seal {
                     path: self.current.path.clone(),
                     offset: self.current.end + buffer.bytes.len() as u64,
-                    source,
+                    source: source.into(),
                 })?;
             if body.len() > super::record::MAX_BODY_BYTES {
                 return Err(LogError::TooBig(body.len()));
@@ -343,7 +343,7 @@ impl Writer {
         for done in waiting.drain(..) {
             done(match &result {
                 Ok(()) => Ok(()),
-                Err(error) => Err(LogError::Poisoned(error.to_string())),
+                Err(error) => Err(LogError::Poisoned(error.clone().into())),
             });
         }
     }

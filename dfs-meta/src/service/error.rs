@@ -36,14 +36,14 @@ pub enum StartError {
     #[error("{} is damaged ({source}): restore it, or give an empty directory and let the others fill it", path.display())]
     NodeFile { path: PathBuf, source: serde_json::Error },
     #[error("the configuration does not fit: {}", .0.detail)]
-    Config(Error),
+    Config(#[source] Error),
     #[error(
         "the configuration does not fit: meta-{0} is not among the metadata servers of the configuration: add it under \
          [[meta]]"
     )]
     NotMember(MetaId),
     #[error("the credentials do not fit: {}", .0.detail)]
-    Credentials(Error),
+    Credentials(#[source] Error),
     #[error(
         "the credentials do not fit: they are those of {0}, not of a metadata server; give the directory made for meta-N"
     )]
@@ -58,11 +58,11 @@ pub enum StartError {
     )]
     OtherNode { name: NodeName, wanted: NodeName },
     #[error("cannot use the network: {}", .0.detail)]
-    Network(Error),
+    Network(#[source] Error),
     #[error("cannot open the applied state: {}", .0.detail)]
-    State(Error),
+    State(#[source] Error),
     #[error("cannot open the applied state: opening it was cut off: {0}")]
-    CutOff(JoinError),
+    CutOff(#[source] JoinError),
     #[error("consensus cannot start: {0}")]
     Consensus(#[source] ConsensusError),
 }

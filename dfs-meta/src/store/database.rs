@@ -66,11 +66,11 @@ impl Sum {
 }
 
 /// Computes the sum of all rows, and checks it against the checksum of the last batch.
-fn checked_sum(tree: &sled::Tree) -> Result<Sum, String> {
+fn checked_sum(tree: &sled::Tree) -> Result<Sum, Box<dyn std::error::Error + Send + Sync>> {
     let mut recorded = None;
     let mut sum = Sum::default();
     for row in tree {
-        let (key, value) = row.map_err(|error| error.to_string())?;
+        let (key, value) = row?;
         if key == CHECKSUM_KEY {
             let bytes: &[u8] = &value;
             recorded = Some(u128::from_le_bytes(

@@ -95,7 +95,7 @@ pub(crate) async fn introduce(stream: &mut TcpStream, me: NodeName, key: &WatchK
 
 fn random<const N: usize>() -> Result<[u8; N], NetError> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(|error| NetError::Credentials(format!("no randomness: {error}")))?;
+    getrandom::fill(&mut bytes).map_err(NetError::no_randomness)?;
     Ok(bytes)
 }
 

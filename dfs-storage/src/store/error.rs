@@ -2,7 +2,7 @@
 
 use std::io;
 
-use dfs_common::{BlockIndex, ChainId, ChunkId, DiskCall, Error, ErrorCode, Meaning, Scarce};
+use dfs_common::{BlockIndex, Cause, ChainId, ChunkId, DiskCall, Error, ErrorCode, Meaning, Scarce};
 use dfs_disk::meaning;
 
 #[derive(Debug, thiserror::Error)]
@@ -24,11 +24,17 @@ pub enum StoreError {
     #[error(
         "the store is poisoned ({reason}): replace the disk if it fails again, then restart to rebuild from the peers"
     )]
-    Poisoned { reason: String },
+    Poisoned {
+        #[source]
+        reason: Cause,
+    },
 
     /// A resource was unavailable for too long. The contents of the disk are intact.
     #[error("the store accepts no more writes until this server restarts ({reason})")]
-    Stopped { reason: String },
+    Stopped {
+        #[source]
+        reason: Cause,
+    },
 
     /// A resource has run out; nothing changed.
     #[error("{doing}: {source}: this node has run out of {scarce}")]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use dfs_common::{Meaning, Scarce};
+use dfs_common::{Cause, Meaning, Scarce};
 use dfs_disk::{Disk, meaning};
 
 use super::error::StoreError;
@@ -16,7 +16,7 @@ const SHORT_FOR: Duration = Duration::from_secs(10);
 /// Why a log accepts no more records.
 #[derive(Clone, Debug)]
 pub(super) struct Fault {
-    pub(super) reason: String,
+    pub(super) reason: Cause,
     /// The contents of the medium are unknown. If `false`, they are intact, and it is enough to
     /// reopen the store.
     pub(super) condemned: bool,
@@ -51,7 +51,8 @@ impl Shortage {
 
 /// Records the fault on the disk for the next start: pages that never reached the medium may still
 /// look sound in the page cache.
-pub(super) fn mark(disk: &dyn Disk, reason: &str) {
+pub(super) fn mark(disk: &dyn Disk, reason: &Cause) {
+    let reason = reason.to_string();
     let reason = reason.as_bytes();
     let marked = disk
         .replace(POISON_FILE, &[reason])
@@ -74,7 +75,7 @@ pub(super) fn opening_failed(disk: &dyn Disk, error: StoreError) -> StoreError {
     match meaning(call, &source) {
         Meaning::NotNow(scarce) => StoreError::NotNow { doing, scarce, source },
         Meaning::Broken => {
-            let reason = format!("{doing}: {source}");
+            let reason = Cause::context(&doing, source);
             mark(disk, &reason);
             StoreError::Poisoned { reason }
         }

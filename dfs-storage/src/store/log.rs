@@ -392,7 +392,7 @@ impl Log {
                 }
             }
             Meaning::Broken => {
-                let fault = self.poison_locked(state, doing, &error);
+                let fault = self.poison_locked(state, doing, error);
                 self.mark_poisoned(&fault);
                 fault.error()
             }
@@ -505,7 +505,7 @@ impl Log {
                 return Ok(());
             }
             match file.file.sync_data() {
-                Err(error) if !planted::is(Bug::FsyncRetried) => Err(self.poison("syncing the log", &error)),
+                Err(error) if !planted::is(Bug::FsyncRetried) => Err(self.poison("syncing the log", error)),
                 _ => Ok(()),
             }
         });

@@ -183,7 +183,7 @@ impl Log {
                     state.disk_full |= scarce == Scarce::Space;
                     Ok(())
                 }
-                Meaning::Broken => Err(self.poison("making a log segment", &error)),
+                Meaning::Broken => Err(self.poison("making a log segment", error)),
             },
         }
     }
@@ -216,7 +216,7 @@ impl Log {
                 Ok(()) => self.lock().slots -= 1,
                 Err(error) => {
                     let Meaning::NotNow(scarce) = meaning(DiskCall::Name, &error) else {
-                        return Err(self.poison(doing, &error));
+                        return Err(self.poison(doing, error));
                     };
                     self.note_shortage(scarce, doing, &error);
                     self.lock().free.push_back(segment);
@@ -242,7 +242,7 @@ impl Log {
             let piece = &zeros[..ZERO_PIECE_BYTES.min(size - offset)];
             if let Err(error) = file.write_at(offset as u64, &[piece]) {
                 if meaning(DiskCall::Write, &error) == Meaning::Broken {
-                    return Err(self.poison("zeroing a log segment", &error));
+                    return Err(self.poison("zeroing a log segment", error));
                 }
                 // The segment is usable, because its space is reserved, but there is no room for
                 // another.
@@ -250,7 +250,7 @@ impl Log {
                 break;
             }
             file.sync_data()
-                .map_err(|error| self.poison("zeroing a log segment", &error))?;
+                .map_err(|error| self.poison("zeroing a log segment", error))?;
             let goes_on = self.pause(start.elapsed(), pace) && !self.is_short();
             let state = self.lock();
             if !goes_on || !self.is_quiet(&state) || state.check().is_err() {
@@ -474,14 +474,14 @@ impl Log {
             file.file.let_close();
             if let Err((call, error)) = written {
                 let Meaning::NotNow(scarce) = meaning(call, &error) else {
-                    return Err(self.poison(doing, &error));
+                    return Err(self.poison(doing, error));
                 };
                 self.note_shortage(scarce, doing, &error);
                 self.lock().retiring.push(file);
                 continue;
             }
             // The file is still open, because it has an unsynced write.
-            file.file.sync_data().map_err(|error| self.poison(doing, &error))?;
+            file.file.sync_data().map_err(|error| self.poison(doing, error))?;
             let segment = FreeSegment {
                 slot: file.slot,
                 file: Arc::clone(&file.file),
@@ -557,7 +557,7 @@ impl Log {
                 self.lock().since_checkpoint_bytes = 0;
                 Ok(false)
             }
-            Err(error) => Err(self.poison("writing the checkpoint", &error)),
+            Err(error) => Err(self.poison("writing the checkpoint", error)),
         }
     }
 }

@@ -153,7 +153,7 @@ impl ChunkStore {
     fn recover(disk: &Arc<dyn Disk>, options: &StoreOptions) -> Result<(Self, RecoveryReport), StoreError> {
         let disk = Arc::clone(disk);
         if let Some(reason) = Self::poisoned(&*disk)? {
-            return Err(StoreError::Poisoned { reason });
+            return Err(StoreError::Poisoned { reason: reason.into() });
         }
         let mut rebuilt = heal_superblock(&*disk)?;
         let superblock = superblock(&*disk, options)?;
@@ -600,7 +600,7 @@ impl ChunkStore {
 
     /// Why the store accepts no more writes; `None` if it has no fault.
     pub fn fault(&self) -> Option<String> {
-        self.log.fault().map(|fault| fault.reason)
+        self.log.fault().map(|fault| fault.reason.to_string())
     }
 
     /// Why the store cannot be trusted any more; `None` if it can. After any other fault it is as
@@ -609,7 +609,7 @@ impl ChunkStore {
         self.log
             .fault()
             .filter(|fault| fault.condemned)
-            .map(|fault| fault.reason)
+            .map(|fault| fault.reason.to_string())
     }
 
     /// The resource that has just run out, if any. The store waits for it.

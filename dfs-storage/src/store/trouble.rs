@@ -4,7 +4,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use dfs_common::{Backoff, DiskCall, Meaning, Scarce};
+use dfs_common::{Backoff, Cause, DiskCall, Meaning, Scarce};
 use dfs_disk::meaning;
 
 use super::error::StoreError;
@@ -27,15 +27,15 @@ fn sleep(pause: Duration) {
 
 impl Log {
     /// Condemns the store, which accepts no more records. The first reason is kept.
-    pub(super) fn poison(&self, doing: &str, error: &io::Error) -> StoreError {
+    pub(super) fn poison(&self, doing: &str, error: io::Error) -> StoreError {
         let fault = self.poison_locked(&mut self.lock(), doing, error);
         self.mark_poisoned(&fault);
         fault.error()
     }
 
-    pub(super) fn poison_locked(&self, state: &mut State, doing: &str, error: &io::Error) -> Fault {
+    pub(super) fn poison_locked(&self, state: &mut State, doing: &str, error: io::Error) -> Fault {
         let fault = Fault {
-            reason: format!("{doing}: {error}"),
+            reason: Cause::context(doing, error),
             condemned: true,
         };
         self.end(state, fault)
@@ -78,13 +78,13 @@ impl Log {
                 return Ok(());
             };
             let Meaning::NotNow(scarce) = meaning(DiskCall::Write, &error) else {
-                return Err(self.poison(doing, &error));
+                return Err(self.poison(doing, error));
             };
             self.note_shortage(scarce, doing, &error);
             if start.elapsed() >= self.patience {
-                let reason = format!("{doing}: {error}: this node has run out of {scarce}");
+                let text = format!("{doing}: {error}: this node has run out of {scarce}");
                 let fault = Fault {
-                    reason,
+                    reason: Cause::described(text, error),
                     condemned: false,
                 };
                 return Err(self.end(&mut self.lock(), fault).error());

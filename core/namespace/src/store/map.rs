@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dfs_common::cause::with_sources;
 use dfs_common::wire::meta::DiskRoom;
 use dfs_common::{ClusterId, Error, ErrorCode};
 
@@ -54,13 +55,7 @@ pub enum StoreError {
 
 impl From<StoreError> for Error {
     fn from(error: StoreError) -> Self {
-        let mut detail = error.to_string();
-        let mut source = std::error::Error::source(&error);
-        while let Some(cause) = source {
-            detail = format!("{detail}: {cause}");
-            source = cause.source();
-        }
-        Self::new(ErrorCode::Internal, detail)
+        Self::new(ErrorCode::Internal, with_sources(&error))
     }
 }
 
