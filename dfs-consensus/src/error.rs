@@ -46,6 +46,8 @@ pub enum LogError {
     Seal { path: PathBuf, offset: u64, source: Cause },
     #[error("log entry {index} is not here (the log holds {first} up to {next})")]
     NotHere { index: u64, first: u64, next: u64 },
+    #[error("log entry {index} has term {term}, which is below the term {before} of the entry before it")]
+    TermFalls { index: u64, term: u64, before: u64 },
     #[error("a log entry of {0} bytes is over the limit")]
     TooBig(usize),
 }

@@ -54,11 +54,15 @@ pub(crate) enum FrameError {
     Long,
 }
 
+pub(crate) const fn is_within_limits(header_bytes: usize, payload_bytes: usize) -> bool {
+    header_bytes <= MAX_HEADER_SIZE_BYTES && payload_bytes <= MAX_PAYLOAD_SIZE_BYTES
+}
+
 impl Prefix {
     pub(crate) fn parse(bytes: [u8; PREFIX_BYTES]) -> Result<Self, FrameError> {
         let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
         let (header, payload) = (word(4) as usize, word(8) as usize);
-        if header > MAX_HEADER_SIZE_BYTES || payload > MAX_PAYLOAD_SIZE_BYTES {
+        if !is_within_limits(header, payload) {
             return Err(FrameError::TooBig { header, payload });
         }
         Ok(Self {
@@ -166,6 +170,13 @@ pub(crate) async fn write(
     payload: &[Bytes],
 ) -> Result<(), WriteError> {
     let payload_size: usize = payload.iter().map(Bytes::len).sum();
+    // The callers check this. The receiver would refuse the frame, and a length might not fit its
+    // field.
+    assert!(
+        is_within_limits(header.len(), payload_size),
+        "a frame of {} + {payload_size} B",
+        header.len()
+    );
     let mut head = BytesMut::with_capacity(PREFIX_BYTES + origin.len() + header.len());
     head.extend_from_slice(&word.to_le_bytes());
     head.extend_from_slice(&(header.len() as u32).to_le_bytes());

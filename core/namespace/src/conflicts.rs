@@ -72,7 +72,7 @@ pub(crate) fn diverged<S: Rows + ?Sized>(
     let Some(inode) = data_ids::owner(rows, divergence.chunk.data)? else {
         return Ok(Verdict::Gone);
     };
-    let Some(row) = store::get::<InodeRow, _>(rows, &keys::inode(inode))? else {
+    let Some(row) = InodeRow::get(rows, inode)? else {
         return Ok(Verdict::Gone);
     };
     let same = |known: &Divergence| {
@@ -168,7 +168,7 @@ pub(crate) fn reconciled<S: Rows + ?Sized>(
             *length_bytes = end.max(*length_bytes);
         }
         row.touch_mtime(now);
-        rows.put(keys::inode(inode), store::encode(&row)?);
+        rows.put(keys::inode(inode), row.encode()?);
     }
     Ok(())
 }
@@ -210,7 +210,7 @@ pub(crate) fn resolve<S: Rows + ?Sized>(
         by: by.to_owned(),
     };
     put(rows, &conflict)?;
-    let row = store::get::<InodeRow, _>(rows, &keys::inode(inode))?;
+    let row = InodeRow::get(rows, inode)?;
     if let Some(row) = row {
         orphan_keeper(rows, counters, &row, id, now)?;
     }
@@ -229,7 +229,7 @@ pub(crate) fn forget<S: Rows + ?Sized>(
     if conflicts.is_empty() {
         return Ok(Forgotten::All);
     }
-    let row = store::get::<InodeRow, _>(rows, &keys::inode(inode))?;
+    let row = InodeRow::get(rows, inode)?;
     for conflict in &conflicts {
         rows.delete(keys::conflict(inode, conflict.id));
         if let Some(row) = row.as_ref().filter(|_| !conflict.state.is_resolved()) {
@@ -265,7 +265,7 @@ fn orphan_keeper<S: Rows + ?Sized>(
         *data = id.keeper();
     }
     let inode = InodeId(id.0);
-    rows.put(keys::inode(inode), store::encode(&keeper)?);
+    rows.put(keys::inode(inode), keeper.encode()?);
     let orphan = OrphanRow {
         unlinked_at: now,
         linkable: false,

@@ -1,15 +1,17 @@
 //! Values of the namespace's rows. `dfs_common::codec` encodes them; `store::keys` defines their
 //! keys.
 
+use dfs_common::inode_rules::MODE_BITS;
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::namespace::{Attributes, FileAttributes, FileKind, WrappedKey};
 use dfs_common::{
     AccessEpoch, CutEpoch, DataId, Hold, HoldEpoch, InodeId, LastCuts, Layout, LockTable, Policy, SessionId, Timestamp,
     UserId, ValidName, VersionVector, VolumeId,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::obstacle::Growing;
-use serde::{Deserialize, Serialize};
+use crate::store::{self, Rows, StoreError, keys};
 
 /// Everything about an inode except its names and extended attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -167,6 +169,38 @@ pub struct Counters {
 }
 
 impl InodeRow {
+    /// Reads the row of an inode, and refuses one that no operation can have written.
+    pub(crate) fn get<R: Rows + ?Sized>(rows: &R, inode: InodeId) -> Result<Option<Self>, StoreError> {
+        let row: Option<Self> = store::get(rows, &keys::inode(inode))?;
+        match row.as_ref().and_then(Self::flaw) {
+            Some(flaw) => Err(StoreError::Broken(format!("inode {inode} {flaw}"))),
+            None => Ok(row),
+        }
+    }
+
+    /// The value to store. Operations change rows that [`Self::get`] has checked, and validate what
+    /// clients send, so a flaw here is a bug.
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, StoreError> {
+        assert_eq!(self.flaw(), None, "an operation has damaged an inode");
+        store::encode(self)
+    }
+
+    /// What makes this row impossible, if anything. Every server applies the same commands, so a
+    /// rule that a client could break would stop them all: add only what holds by construction.
+    const fn flaw(&self) -> Option<&'static str> {
+        match self.body {
+            _ if self.mode & !MODE_BITS != 0 => Some("has a mode with bits that are not permissions"),
+            Body::Regular { .. } => None,
+            _ if self.growing => Some("is growing, but is not a regular file"),
+            Body::Directory { .. } if self.nlink == 1 => Some("is a directory with one link"),
+            Body::Special {
+                kind: FileKind::Regular | FileKind::Directory | FileKind::Symlink,
+                ..
+            } => Some("is a special file of an ordinary kind"),
+            _ => None,
+        }
+    }
+
     pub fn kind(&self) -> FileKind {
         match self.body {
             Body::Regular { .. } => FileKind::Regular,

@@ -132,6 +132,14 @@ impl Bench {
 }
 
 #[test]
+fn an_impossible_inode_is_an_error_when_it_is_read() {
+    let mut bench = Bench::new();
+    bench.force_nlink(TOP, 1);
+    let error = super::InodeRow::get(bench.state.store(), TOP).unwrap_err();
+    assert!(error.to_string().contains("is a directory with one link"), "{error}");
+}
+
+#[test]
 fn create_makes_an_empty_file_and_stamps_its_parent() {
     let mut bench = Bench::new();
     bench.caller = USER;

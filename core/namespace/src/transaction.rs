@@ -38,7 +38,7 @@ pub(crate) fn get_listed<R: Rows + ?Sized>(
     asker: SessionId,
     inode: InodeId,
 ) -> OpResult<Option<(InodeRow, Option<Growing>)>> {
-    let row = store::get::<InodeRow, _>(rows, &keys::inode(inode))?;
+    let row = InodeRow::get(rows, inode)?;
     // Programs can use a regular file without a name. Anything else without a name is in the trash.
     let Some(row) = row.filter(|row| row.nlink > 0 || matches!(row.body, Body::Regular { .. })) else {
         return Ok(None);
@@ -125,7 +125,7 @@ pub(crate) fn forget_inode<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: I
     for (key, _) in rows.scan(&from, &to, usize::MAX)? {
         rows.delete(key);
     }
-    let row: Option<InodeRow> = store::get(rows, &keys::inode(inode))?;
+    let row = InodeRow::get(rows, inode)?;
     // The list of a directory stays, since what has moved out of it may have inherited the list.
     if row.is_some_and(|row| row.guard == Some(inode) && !row.is_directory()) {
         rows.delete(keys::access(inode));
@@ -202,7 +202,7 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     }
 
     pub(crate) fn put_inode(&mut self, inode: InodeId, row: &InodeRow) -> OpResult<()> {
-        self.rows.put(keys::inode(inode), store::encode(row)?);
+        self.rows.put(keys::inode(inode), row.encode()?);
         Ok(())
     }
 

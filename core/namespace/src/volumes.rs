@@ -189,7 +189,7 @@ pub(crate) fn allow<S: Rows + ?Sized>(
 ) -> OpResult<u64> {
     let own: u64 = store::get(rows, &keys::allowance(volume, session))?.unwrap_or(0);
     let row: Option<InodeRow> = match file {
-        Some(file) => store::get(rows, &keys::inode(file))?,
+        Some(file) => InodeRow::get(rows, file)?,
         None => None,
     };
     let grows = row.is_some_and(|row| row.volume == volume);
@@ -252,7 +252,7 @@ pub(crate) fn set<S: Rows + ?Sized>(
     counters.next_volume = VolumeId(volume.0 + 1);
     (row.volume, row.hold) = (volume, None);
     row.change += 1;
-    rows.put(keys::inode(directory), store::encode(&row)?);
+    rows.put(keys::inode(directory), row.encode()?);
     let root = directory;
     rows.put(keys::volume(volume), store::encode(&VolumeRow { root, limits })?);
     Ok(volume)

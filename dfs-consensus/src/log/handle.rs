@@ -121,6 +121,15 @@ impl Log {
                         next: index.next_index,
                     });
                 }
+                // Not an assertion, because a follower gets its entries from the network.
+                let (term, before) = (
+                    entry.log_id.leader_id.term,
+                    index.slots.back().map_or(0, |slot| slot.id.leader_id.term),
+                );
+                if term < before {
+                    let index = entry.log_id.index;
+                    return Err(LogError::TermFalls { index, term, before });
+                }
                 index.next_index += 1;
                 index.slots.push_back(Slot {
                     id: entry.log_id,
@@ -157,6 +166,9 @@ impl Log {
     }
 
     pub(crate) fn save_vote(&self, vote: Vote) -> Result<(), LogError> {
+        // A server that went back to an earlier term could vote twice in it.
+        let before = self.vote().map_or(0, |before| before.leader_id.term);
+        assert!(vote.leader_id.term >= before, "{vote} follows a vote in term {before}");
         self.wait(|done| Op::Vote { vote, done })?;
         *self.vote.lock() = Some(vote);
         Ok(())

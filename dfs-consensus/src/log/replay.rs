@@ -71,6 +71,9 @@ impl Replay {
         let mut at = SEGMENT_HEADER_BYTES;
         let end = loop {
             match decode_record(bytes.get(at..).unwrap_or(&[])) {
+                Found::Record(record, _) if record.synced > at as u64 => {
+                    return Err(damage(at, "a record claims to have been on disk before it was written"));
+                }
                 Found::Record(record, _) => {
                     let location = Location {
                         sequence: header.sequence,
@@ -138,6 +141,11 @@ impl Replay {
                 if id.index != next {
                     return Err(format!("entry {} where {next} belongs", id.index));
                 }
+                // A purged entry may be one that a snapshot has overruled.
+                let before = self.entries.back().filter(|(last, _)| last.index >= self.purged_next);
+                if let Some((before, _)) = before.filter(|(last, _)| last.leader_id.term > id.leader_id.term) {
+                    return Err(format!("entry {id} follows {before}, which has a later term"));
+                }
                 self.entries.push_back((id, location));
                 self.next_index = Some(next + 1);
             }
@@ -171,4 +179,44 @@ fn later_record_that_relies_on(bytes: &[u8], end: usize) -> Option<usize> {
     (end..bytes.len())
         .step_by(ALIGNMENT_BYTES)
         .find(|&at| matches!(decode_record(&bytes[at..]), Found::Record(record, _) if record.synced > end as u64))
+}
+
+#[cfg(test)]
+mod tests {
+    use dfs_common::ClusterId;
+    use openraft::CommittedLeaderId;
+
+    use super::*;
+    use crate::log::record::{RecordHeader, SEGMENT_VERSION, encode_record};
+
+    const HEADER: SegmentHeader = SegmentHeader {
+        version: SEGMENT_VERSION,
+        cluster: ClusterId([7; 16]),
+        sequence: 1,
+        next_index: 0,
+        previous_end: 0,
+    };
+
+    /// A segment with one entry of each of these terms.
+    fn segment(terms: &[u64], synced: u64) -> Vec<u8> {
+        let mut bytes = HEADER.encode().to_vec();
+        for (index, &term) in (0..).zip(terms) {
+            let id = LogId::new(CommittedLeaderId::new(term, 1), index);
+            encode_record(RecordHeader::new(RecordKind::Entry, &id, synced), b"body", &mut bytes);
+        }
+        bytes
+    }
+
+    #[test]
+    fn impossible_records_are_damage_in_spite_of_their_checksum() {
+        let is_sound = |purged_next, bytes: Vec<u8>| {
+            Replay::new(purged_next)
+                .segment(&HEADER, &bytes, SegmentPosition::Last)
+                .is_ok()
+        };
+        assert!(is_sound(0, segment(&[1, 1, 2], 64)));
+        assert!(!is_sound(0, segment(&[1, 1, 2], 72)));
+        assert!(!is_sound(0, segment(&[1, 3, 2], 64)));
+        assert!(is_sound(2, segment(&[1, 3, 2], 64)));
+    }
 }

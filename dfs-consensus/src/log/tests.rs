@@ -143,6 +143,17 @@ fn a_missing_segment_and_a_foreign_log_are_told() {
 }
 
 #[test]
+fn an_entry_of_an_earlier_term_is_not_appended() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = Log::open(&options(dir.path())).unwrap();
+    append(&log, vec![entry(2, 0, 9)]);
+    let refused = log.append(vec![entry(1, 1, 9)], Box::new(drop));
+    assert!(matches!(refused, Err(LogError::TermFalls { .. })), "{refused:?}");
+    assert_eq!(all(&log), [(id(2, 0), 9)]);
+    log.close();
+}
+
+#[test]
 fn vote_and_committed_come_back() {
     let dir = tempfile::tempdir().unwrap();
     let log = Log::open(&options(dir.path())).unwrap();

@@ -16,7 +16,8 @@ use dfs_common::{ClusterId, DiskCall};
 use dfs_metrics::{DISK, DiskOperation};
 
 use super::record::{
-    RecordHeader, RecordKind, SEGMENT_HEADER_BYTES, SEGMENT_VERSION, SegmentHeader, aad, encode_record, record_bytes,
+    ALIGNMENT_BYTES, RecordHeader, RecordKind, SEGMENT_HEADER_BYTES, SEGMENT_VERSION, SegmentHeader, aad,
+    encode_record, record_bytes,
 };
 use super::replay::Location;
 use super::table::{Segment, Shared};
@@ -304,6 +305,13 @@ impl Writer {
             return Ok(());
         }
         let current = &mut self.current;
+        // Recovery looks for records only at aligned offsets, and fdatasync is cheap only within
+        // the zeros that the segment was filled with.
+        let end = current.end + buffer.bytes.len() as u64;
+        assert!(
+            end <= current.length && end.is_multiple_of(ALIGNMENT_BYTES as u64),
+            "records end at {end} in {current:?}"
+        );
         let begun = Instant::now();
         let room = &self.room;
         let write = || {
@@ -323,7 +331,7 @@ impl Writer {
                 "the disk was slow to take the log: changes waited for it"
             );
         }
-        current.end += buffer.bytes.len() as u64;
+        current.end = end;
         self.room.note_logged(buffer.bytes.len() as u64);
         self.synced_next = self.next_index;
         self.shared.written(&buffer.written);

@@ -464,12 +464,28 @@ impl RecordHeader {
             return None;
         }
         let framed = !kind.has_blocks()
-            || (header.blocks > 0
-                && (1..=BLOCK_SIZE_BYTES as u32).contains(&header.last_length_bytes)
-                && meta.len() == header.blocks as usize * CHECKSUM_BYTES
-                && header.payload_length_bytes as usize == payload_bytes(header.blocks, header.last_length_bytes));
-        framed.then_some((header, meta))
+            || (is_run(header.first, header.blocks, header.last_length_bytes)
+                && is_body_of(
+                    header.blocks,
+                    header.last_length_bytes,
+                    (meta.len(), header.payload_length_bytes as usize),
+                ));
+        // A record that named itself as durable would turn a torn tail into rot.
+        (framed && durable < lsn).then_some((header, meta))
     }
+}
+
+/// Whether a record and an extent can describe these blocks.
+pub(super) fn is_run(first: BlockIndex, blocks: u32, last_length_bytes: u32) -> bool {
+    blocks > 0
+        && u16::try_from(blocks).is_ok()
+        && first.0.checked_add(blocks).is_some_and(|end| end < u32::MAX)
+        && (1..=BLOCK_SIZE_BYTES as u32).contains(&last_length_bytes)
+}
+
+/// Whether meta and payload have the lengths that a record with these blocks needs.
+pub(super) const fn is_body_of(blocks: u32, last_length_bytes: u32, (meta, payload): (usize, usize)) -> bool {
+    meta == blocks as usize * CHECKSUM_BYTES && payload == payload_bytes(blocks, last_length_bytes)
 }
 
 pub(super) const fn record_length_bytes(meta: usize, payload: usize) -> usize {

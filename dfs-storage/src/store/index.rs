@@ -15,7 +15,7 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVector, ChunkVersion, CutEpo
 use dfs_disk::DiskFile;
 
 use super::format::{
-    Lsn, RECORD_HEADER_BYTES, Reader, Sequence, Writer, data_bytes, level_code, level_from, record_length_bytes,
+    Lsn, RECORD_HEADER_BYTES, Reader, Sequence, Writer, data_bytes, is_run, level_code, level_from, record_length_bytes,
 };
 use super::types::REMEMBERED_REQUESTS;
 
@@ -73,7 +73,15 @@ impl Extent {
         })
     }
 
+    /// Whether its blocks lie within their record. Reads compute their offsets from that.
+    fn is_possible(&self) -> bool {
+        let blocks = u32::from(self.blocks);
+        is_run(self.first, blocks, self.last_length_bytes.into())
+            && u32::from(self.skip) + blocks <= self.record_blocks.into()
+    }
+
     fn encode(&self, out: &mut Writer) {
+        assert!(self.is_possible(), "a start would refuse {self:?}");
         out.u64(self.sequence.0);
         out.version(self.version);
         out.u32(self.offset);
@@ -85,7 +93,7 @@ impl Extent {
     }
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
-        Some(Self {
+        let extent = Self {
             sequence: Sequence(reader.u64()?),
             version: reader.version()?,
             offset: reader.u32()?,
@@ -94,7 +102,8 @@ impl Extent {
             skip: reader.u16()?,
             blocks: reader.u16()?,
             last_length_bytes: reader.u16()?,
-        })
+        };
+        extent.is_possible().then_some(extent)
     }
 }
 

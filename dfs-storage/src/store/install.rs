@@ -7,12 +7,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::{BlockRun, ChunkMemory, Origin};
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, HybridClock, Level, RequestId, Timestamp};
 
 use super::error::StoreError;
-use super::format::{Kind, checksums, payload_bytes};
+use super::format::{Kind, checksums, is_run, payload_bytes};
 use super::index::{Entry, Extent, IndexChange};
 use super::log::{Draft, Log, Staged};
 use super::types::Urgency;
@@ -182,11 +181,7 @@ pub(super) fn check_blocks(
     blocks: u32,
     last_length_bytes: u32,
 ) -> Result<(), StoreError> {
-    let fits = blocks > 0
-        && u16::try_from(blocks).is_ok()
-        && first.0.checked_add(blocks).is_some_and(|end| end < u32::MAX)
-        && (1..=BLOCK_SIZE_BYTES as u32).contains(&last_length_bytes);
-    if fits {
+    if is_run(first, blocks, last_length_bytes) {
         return Ok(());
     }
     Err(StoreError::Invalid {

@@ -24,7 +24,8 @@ use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 use super::error::StoreError;
 use super::fault::{Fault, Shortage};
 use super::format::{
-    DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RecordHeader, SegmentHeader, SegmentState, Sequence, record_length_bytes,
+    DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RecordHeader, SegmentHeader, SegmentState, Sequence, is_body_of, is_run,
+    record_length_bytes,
 };
 use super::index::{Extent, Index, IndexChange, Publication, Sealed, Segment, SegmentFile};
 use super::quiet::Quiet;
@@ -44,6 +45,15 @@ pub(super) struct Draft {
     pub(super) blocks: u32,
     pub(super) last_length_bytes: u32,
     pub(super) urgency: Urgency,
+}
+
+impl Draft {
+    /// Whether [`RecordHeader::decode`] accepts the record with this meta and payload.
+    fn is_readable(&self, meta: &[u8], payload: &[u8]) -> bool {
+        !self.kind.has_blocks()
+            || (is_run(self.first, self.blocks, self.last_length_bytes)
+                && is_body_of(self.blocks, self.last_length_bytes, (meta.len(), payload.len())))
+    }
 }
 
 struct Pending {
@@ -187,6 +197,8 @@ impl Log {
         payload: &[u8],
         effect: impl FnOnce(&Arc<SegmentFile>, u32) -> IndexChange,
     ) -> Result<(), StoreError> {
+        // Before the record has a place: all later records would wait for one that never comes.
+        assert!(draft.is_readable(meta, payload), "a start would refuse {draft:?}");
         let mut state = self.lock();
         self.wait_for(&mut state, |state| state.frozen != Some(draft.chunk))?;
         let length = record_length_bytes(meta.len(), payload.len());
@@ -249,6 +261,7 @@ impl Log {
             self.next_segment(state, draft.urgency)?;
         }
         let lsn = state.next;
+        assert!(state.durable < lsn, "a record is durable before it is written");
         let before = state.pending_chunks.get(&draft.chunk).map_or_else(
             || self.index.read().get(draft.chunk).map(|entry| entry.version),
             |&(_, version)| version,

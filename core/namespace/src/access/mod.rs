@@ -157,7 +157,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
     /// a path. The directories of a file that has had several names are not known: only its own
     /// permissions protect it.
     fn barrier(&self, inode: InodeId) -> OpResult<Option<InodeId>> {
-        let row = |inode| store::get::<InodeRow, _>(self.rows, &keys::inode(inode));
+        let row = |inode| InodeRow::get(self.rows, inode);
         let Some(first) = row(inode)?.filter(|_| inode != InodeId::ROOT) else {
             return Ok(None);
         };
@@ -190,7 +190,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
                 Some(InodeId::ROOT) | None => return Ok(false),
                 Some(inode) => {
                     self.climb();
-                    let row: Option<InodeRow> = store::get(self.rows, &keys::inode(inode))?;
+                    let row = InodeRow::get(self.rows, inode)?;
                     at = row.and_then(|row| row.above());
                 }
             }
@@ -232,7 +232,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
     /// data.
     fn show(&self, attributes: &mut Attributes) -> OpResult<()> {
         let inode = attributes.inode;
-        let Some(row) = store::get::<InodeRow, _>(self.rows, &keys::inode(inode))? else {
+        let Some(row) = InodeRow::get(self.rows, inode)? else {
             return Err(ErrorCode::StaleInode.into());
         };
         attributes.rights = Some(self.rights(inode, &row)?);

@@ -4,7 +4,7 @@ use dfs_common::wire::namespace::Attributes;
 use dfs_common::{Hold, InodeId, VolumeId};
 
 use crate::rows::{Body, InodeRow};
-use crate::store::{self, Overlay, Rows, StoreError, keys};
+use crate::store::{Overlay, Rows, StoreError, keys};
 use crate::transaction::is_valid;
 
 /// Lets a session hold a directory and files in it. Returns their attributes, without those that it
@@ -20,7 +20,7 @@ pub(crate) fn hold_existing<S: Rows + ?Sized>(
         return Ok(held);
     }
     for &inode in std::iter::once(&directory).chain(files) {
-        let row: Option<InodeRow> = store::get(rows, &keys::inode(inode))?;
+        let row = InodeRow::get(rows, inode)?;
         // Another name of a file may be in a directory that is not held.
         let is_fit = |row: &InodeRow| match row.body {
             Body::Directory { entries, .. } => inode == directory || entries == 0,
@@ -30,7 +30,7 @@ pub(crate) fn hold_existing<S: Rows + ?Sized>(
             Some(mut row) if may_hold(rows, hold, &row)? => {
                 row.hold = Some(hold);
                 held.push(row.attributes(inode));
-                rows.put(keys::inode(inode), store::encode(&row)?);
+                rows.put(keys::inode(inode), row.encode()?);
             }
             _ if inode == directory => break,
             _ => {}

@@ -13,7 +13,7 @@ use super::xattr::drop_capability;
 use crate::obstacle::{Growing, OpError, OpResult};
 use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow};
-use crate::store::{self, Overlay, Rows, StoreError, keys};
+use crate::store::{Overlay, Rows, StoreError, keys};
 use crate::transaction::{Transaction, is_valid};
 
 pub(crate) fn begin_cut<S: Rows + ?Sized>(
@@ -165,8 +165,7 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
     found: &Growing,
     now: Timestamp,
 ) -> Result<(), StoreError> {
-    let key = keys::inode(found.inode);
-    let Some(mut row) = store::get::<InodeRow, _>(rows, &key)? else {
+    let Some(mut row) = InodeRow::get(rows, found.inode)? else {
         return Ok(());
     };
     if !row.growing || row.hold != Some(found.hold) || is_valid(rows, found.hold)? {
@@ -192,7 +191,7 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
             row.touch_ctime(now);
         }
     }
-    rows.put(key, store::encode(&row)?);
+    rows.put(keys::inode(found.inode), row.encode()?);
     Ok(())
 }
 

@@ -12,8 +12,8 @@ use super::unlink::check_empty;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow};
-use crate::store::keys::{self, Slot};
-use crate::store::{self, Rows, StoreError};
+use crate::store::keys::Slot;
+use crate::store::{Rows, StoreError};
 use crate::transaction::{Found, LastName, Transaction};
 use crate::volumes;
 
@@ -242,14 +242,14 @@ impl Climb {
     fn step<S: Rows + ?Sized>(&mut self, tx: &mut Transaction<'_, '_, S>) -> OpResult<()> {
         let at = self.at;
         self.passed.insert(at);
-        self.at = tx.rows.parent(at, |rows| {
-            match store::get::<InodeRow, _>(rows, &keys::inode(at))?.map(|row| row.body) {
+        self.at = tx
+            .rows
+            .parent(at, |rows| match InodeRow::get(rows, at)?.map(|row| row.body) {
                 Some(Body::Directory { parent, .. }) => Ok(parent),
                 _ => Err(StoreError::Broken(format!(
                     "inode {at} has entries, but is not a directory"
                 ))),
-            }
-        })?;
+            })?;
         Ok(())
     }
 }

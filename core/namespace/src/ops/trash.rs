@@ -35,7 +35,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
     if tx.rows.get(&keys::trash(id))?.is_none() {
         return Err(gone().into());
     }
-    let found: Option<InodeRow> = store::get(tx.rows, &keys::inode(id.inode))?;
+    let found = InodeRow::get(tx.rows, id.inode)?;
     let mut row = found.ok_or_else(gone)?;
     if volumes::get(tx.rows, row.volume)?.is_none() {
         // Its volume is gone.
@@ -124,7 +124,7 @@ pub(crate) fn empty<S: Rows + ?Sized>(
     now: Timestamp,
 ) -> Result<(), StoreError> {
     rows.delete(keys::trash(id));
-    let row: Option<InodeRow> = store::get(rows, &keys::inode(id.inode))?;
+    let row = InodeRow::get(rows, id.inode)?;
     if row.is_some_and(|row| matches!(row.body, Body::Regular { .. })) {
         let orphan = OrphanRow {
             unlinked_at: now,

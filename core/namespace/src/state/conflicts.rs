@@ -145,7 +145,7 @@ impl<S: Store> State<S> {
         for &inode in inodes {
             let row: Option<InodeRow> = {
                 let _cache = self.cache.read();
-                store::get(&self.store, &keys::inode(inode))?
+                InodeRow::get(&self.store, inode)?
             };
             match row {
                 Some(row) if row.is_directory() => {
@@ -179,7 +179,7 @@ impl<S: Store> State<S> {
         let mut names = Vec::new();
         while directory != InodeId::ROOT {
             let _cache = self.cache.read();
-            let row = store::get::<InodeRow, _>(&self.store, &keys::inode(directory))?;
+            let row = InodeRow::get(&self.store, directory)?;
             let Some(Body::Directory { parent, place, .. }) = row.map(|row| row.body) else {
                 return Ok(None);
             };

@@ -150,7 +150,7 @@ fn first_rows(cluster: ClusterId) -> Result<Batch, StoreError> {
         cluster,
     };
     let mut batch = Batch::default();
-    batch.put(keys::inode(InodeId::ROOT), store::encode(&root)?);
+    batch.put(keys::inode(InodeId::ROOT), root.encode()?);
     batch.put(keys::COUNTERS.to_vec(), store::encode(&counters)?);
     batch.put(keys::ROUTING.to_vec(), store::encode(&RoutingTable::default())?);
     batch.put(keys::audit_segment(0), Head::default().to_bytes());

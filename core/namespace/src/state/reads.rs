@@ -63,7 +63,7 @@ impl<S: Store> State<S> {
             };
             inode = found.entry.inode;
         }
-        let row: Option<InodeRow> = store::get(&self.store, &keys::inode(inode))?;
+        let row = InodeRow::get(&self.store, inode)?;
         let hold = row.and_then(|row| row.hold);
         let holder = match hold {
             Some(hold) if is_valid(&self.store, hold)? => Some(hold.session),
@@ -75,7 +75,7 @@ impl<S: Store> State<S> {
     /// The directory that has the inode's name. `None` for a file that has had several names.
     pub fn above(&self, inode: InodeId) -> Result<Option<InodeId>, StoreError> {
         let _cache = self.cache.read();
-        let row: Option<InodeRow> = store::get(&self.store, &keys::inode(inode))?;
+        let row = InodeRow::get(&self.store, inode)?;
         Ok(row.and_then(|row| row.above()))
     }
 
@@ -125,7 +125,7 @@ impl<S: Store> State<S> {
                 let row: OrphanRow = store::decode(&key, &value)?;
                 let broken = || StoreError::Broken("an orphan's row has no file".into());
                 let inode = InodeId(keys::first_id(&key).ok_or_else(broken)?);
-                let file: InodeRow = store::get(&self.store, &keys::inode(inode))?.ok_or_else(broken)?;
+                let file = InodeRow::get(&self.store, inode)?.ok_or_else(broken)?;
                 let Body::Regular {
                     layout, length_bytes, ..
                 } = file.body

@@ -41,7 +41,7 @@ impl<S: Store> State<S> {
             let row: TrashRow = store::decode(&key, &value)?;
             let found = {
                 let _cache = self.cache.read();
-                store::get::<InodeRow, _>(&self.store, &keys::inode(id.inode))?
+                InodeRow::get(&self.store, id.inode)?
             };
             // It may have been restored meanwhile.
             let Some(found) = found else {

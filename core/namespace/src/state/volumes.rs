@@ -9,7 +9,7 @@ use crate::access::actor::Actor;
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
 use crate::rows::InodeRow;
-use crate::store::{self, Rows, Store, StoreError, keys};
+use crate::store::{Rows, Store, StoreError};
 use crate::volumes::{get, usage};
 
 /// Size and free space for an inode: those of its volume if that has a limit, or else the
@@ -24,7 +24,7 @@ pub(super) fn stat_fs<R: Rows + ?Sized>(
     if let Some((_, asker)) = asker {
         Checker::new(rows, hasher, session, asker).check_read(&NamespaceRead::StatFs { inode })?;
     }
-    let row: Option<InodeRow> = store::get(rows, &keys::inode(inode))?;
+    let row = InodeRow::get(rows, inode)?;
     let volume = row.map_or(VolumeId::DEFAULT, |row| row.volume);
     let Some(known) = get(rows, volume)? else {
         return Ok(NamespaceAnswer::StatFs(cluster));
@@ -67,7 +67,7 @@ impl<S: Store> State<S> {
         if cache.counters.next_volume == VolumeId::FIRST {
             return Ok(false);
         }
-        let row: Option<InodeRow> = store::get(&self.store, &keys::inode(directory))?;
+        let row = InodeRow::get(&self.store, directory)?;
         let volume = row.map_or(VolumeId::DEFAULT, |row| row.volume);
         let limit = get(&self.store, volume)?.and_then(|row| row.limits.inodes);
         let used = usage(&self.store, volume)?.inodes;

@@ -76,8 +76,8 @@ fn segment_headers() {
     );
 }
 
-fn record(kind: Kind, meta: &[u8], payload_length_bytes: u32) -> Vec<u8> {
-    let header = RecordHeader {
+fn header(kind: Kind, meta: &[u8], payload_length_bytes: u32) -> RecordHeader {
+    RecordHeader {
         kind,
         chain: ChainId(5),
         chunk: chunk(4),
@@ -94,11 +94,40 @@ fn record(kind: Kind, meta: &[u8], payload_length_bytes: u32) -> Vec<u8> {
         last_length_bytes: 100,
         meta_length_bytes: meta.len() as u32,
         payload_length_bytes,
-    };
+    }
+}
+
+fn encoded(header: &RecordHeader, meta: &[u8]) -> Vec<u8> {
     let mut bytes = header.encode(PLACE.0, PLACE.1, meta).to_vec();
     bytes.extend(meta);
     bytes.resize(header.length_bytes(), 0);
     bytes
+}
+
+fn record(kind: Kind, meta: &[u8], payload_length_bytes: u32) -> Vec<u8> {
+    encoded(&header(kind, meta, payload_length_bytes), meta)
+}
+
+#[test]
+fn impossible_records_are_refused_in_spite_of_their_checksum() {
+    let meta = [1, 2, 3, 4];
+    let is_read = |header| RecordHeader::decode(&encoded(&header, &meta), PLACE.0, PLACE.1).is_some();
+    let sound = header(Kind::Write, &meta, 128);
+    assert!(is_read(sound));
+    let (durable, first) = (sound.lsn, BlockIndex(u32::MAX));
+    assert!(!is_read(RecordHeader { durable, ..sound }));
+    assert!(!is_read(RecordHeader { first, ..sound }));
+}
+
+#[test]
+fn an_extent_beyond_its_record_is_refused() {
+    let mut state = Writer::default();
+    entry().encode(&mut state);
+    assert!(Entry::decode(&mut Reader(&state.0)).is_some());
+    // The last extent ends with skip, blocks and last length, of two bytes each.
+    let skip = state.0.len() - 6;
+    state.0[skip] = 2;
+    assert!(Entry::decode(&mut Reader(&state.0)).is_none());
 }
 
 #[test]
