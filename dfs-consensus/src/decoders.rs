@@ -99,6 +99,8 @@ fn messages_and_what_is_sealed() {
     encoded::<RaftError<u64, InstallSnapshotError>>();
     encoded::<(Timestamp, crate::SelfReport)>();
     encoded::<(Option<u32>, Timestamp)>();
+    encoded::<Option<LogId>>();
+    encoded::<crate::types::Vote>();
     encoded::<Entry>();
     encoded::<Position>();
     encoded::<SnapshotMeta>();

@@ -98,20 +98,26 @@ pub(crate) fn origin(trace: Trace) -> [u8; ORIGIN_BYTES] {
     bytes
 }
 
-pub(crate) async fn read_origin(stream: &mut RecvStream) -> Result<Trace, FrameError> {
-    let mut id = [0; 16];
-    stream.read_exact(&mut id).await?;
-    let mut more = [0; ORIGIN_BYTES - 16];
-    stream.read_exact(&mut more).await?;
-    let capability = usize::from(u16::from_le_bytes([more[2], more[3]]));
+/// The trace context of a request, and the length of the capability that follows it.
+fn parse_origin(bytes: [u8; ORIGIN_BYTES]) -> Result<(Trace, usize), FrameError> {
+    let [id @ .., flags, flags_high, length, length_high] = bytes;
+    let capability = usize::from(u16::from_le_bytes([length, length_high]));
     if capability > CAPABILITY_MAX_BYTES {
         return Err(FrameError::Capability(capability));
     }
-    read_bytes(stream, capability).await?;
-    Ok(Trace {
+    let trace = Trace {
         id: TraceId(id),
-        sampled: u16::from_le_bytes([more[0], more[1]]) & SAMPLED != 0,
-    })
+        sampled: u16::from_le_bytes([flags, flags_high]) & SAMPLED != 0,
+    };
+    Ok((trace, capability))
+}
+
+pub(crate) async fn read_origin(stream: &mut RecvStream) -> Result<Trace, FrameError> {
+    let mut bytes = [0; ORIGIN_BYTES];
+    stream.read_exact(&mut bytes).await?;
+    let (trace, capability) = parse_origin(bytes)?;
+    read_bytes(stream, capability).await?;
+    Ok(trace)
 }
 
 pub(crate) async fn read_body(stream: &mut RecvStream, prefix: Prefix) -> Result<Frame, FrameError> {
@@ -220,6 +226,20 @@ mod tests {
         dfs_fuzz::decoder(&[vec![0; PREFIX_BYTES]], 0, dfs_fuzz::no_checksums, |bytes| {
             if let Some(Ok(prefix)) = bytes.first_chunk().copied().map(Prefix::parse) {
                 assert!(prefix.size_bytes() <= MAX_HEADER_SIZE_BYTES + MAX_PAYLOAD_SIZE_BYTES);
+            }
+        });
+    }
+
+    #[test]
+    fn damaged_origins() {
+        let trace = Trace {
+            id: TraceId([7; 16]),
+            sampled: true,
+        };
+        assert_eq!(parse_origin(origin(trace)).unwrap(), (trace, 0));
+        dfs_fuzz::decoder(&[origin(trace).to_vec()], 0, dfs_fuzz::no_checksums, |bytes| {
+            if let Some(Ok((_, capability))) = bytes.first_chunk().copied().map(parse_origin) {
+                assert!(capability <= CAPABILITY_MAX_BYTES);
             }
         });
     }

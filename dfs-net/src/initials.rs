@@ -265,4 +265,12 @@ mod tests {
             assert_eq!(opening(&initial(0xc3, 5)[..length]), Some(Opening::Bare));
         }
     }
+
+    #[test]
+    fn damaged_packets() {
+        // An Initial packet with two ids of eight bytes and a token of four.
+        let sample = [&[0xc0, 0, 0, 0, 1, 8][..], &[1; 8], &[8], &[2; 8], &[4], &[3; 4]].concat();
+        assert_eq!(opening(&sample), Some(Opening::WithToken));
+        dfs_fuzz::decoder(&[sample], 0, dfs_fuzz::no_checksums, opening);
+    }
 }

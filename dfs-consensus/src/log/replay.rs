@@ -187,7 +187,7 @@ mod tests {
     use openraft::CommittedLeaderId;
 
     use super::*;
-    use crate::log::record::{RecordHeader, SEGMENT_VERSION, encode_record};
+    use crate::log::record::{RecordHeader, SEGMENT_VERSION, encode_record, record_bytes};
 
     const HEADER: SegmentHeader = SegmentHeader {
         version: SEGMENT_VERSION,
@@ -218,5 +218,21 @@ mod tests {
         assert!(!is_sound(0, segment(&[1, 1, 2], 72)));
         assert!(!is_sound(0, segment(&[1, 3, 2], 64)));
         assert!(is_sound(2, segment(&[1, 3, 2], 64)));
+    }
+
+    #[test]
+    fn damaged_segments() {
+        let samples = [segment(&[1, 1, 2, 2, 3], 64)];
+        // Mends the records that are still in their places; the checksum covers bytes 8 to 52.
+        let mend = |bytes: &mut [u8]| {
+            let records = bytes.get_mut(SEGMENT_HEADER_BYTES..).unwrap_or_default();
+            for record in records.chunks_exact_mut(record_bytes(4)) {
+                let sum = crc32c::crc32c(&record[8..52]);
+                record[4..8].copy_from_slice(&sum.to_le_bytes());
+            }
+        };
+        dfs_fuzz::decoder(&samples, 4 << 10, mend, |bytes| {
+            [SegmentPosition::Earlier, SegmentPosition::Last].map(|place| Replay::new(0).segment(&HEADER, bytes, place))
+        });
     }
 }

@@ -87,10 +87,14 @@ impl Replaced {
 
 fn read(path: &Path) -> io::Result<BTreeMap<MetaId, CertificateIssue>> {
     match std::fs::read(path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error)),
+        Ok(bytes) => parse(&bytes),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
         Err(error) => Err(error),
     }
+}
+
+fn parse(bytes: &[u8]) -> io::Result<BTreeMap<MetaId, CertificateIssue>> {
+    serde_json::from_slice(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 #[cfg(test)]
@@ -123,5 +127,12 @@ mod tests {
         assert_eq!((requires(), read(&file).unwrap()), (expected.clone(), expected));
         std::fs::write(&file, b"{\"2\":").unwrap();
         assert_eq!(read(&file).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
+
+    #[test]
+    fn damaged_files() {
+        let sample = br#"{"2":1,"3":17}"#.to_vec();
+        assert_eq!(parse(&sample).unwrap().len(), 2);
+        dfs_fuzz::decoder(&[sample], 4 << 10, dfs_fuzz::no_checksums, parse);
     }
 }

@@ -2,18 +2,21 @@
 //! log are private; their tests are in those crates.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::os::unix::fs::FileExt;
+
 use dfs_audit::export::{Header, Reader, line};
 use dfs_audit::{Actor, Checkpoint, Head, Note, Place, Record, Segment, Signature, Trail};
-use dfs_common::config::CipherLibrary;
+use dfs_common::config::{CipherLibrary, ClusterConfig};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::wire::namespace::NamespaceChange;
+use dfs_common::wire::namespace::{NamespaceChange, SetAccess, WrappedKey};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::{Hello, Introduction, Lane};
 use dfs_common::{ClusterId, InodeId, NodeName, Role, SessionId, Timestamp, codec};
 use dfs_crypto::token::{self, Claims, Confirmation, issuer};
-use dfs_crypto::{CertificateAuthority, Verifier, identity_of};
+use dfs_crypto::{CertificateAuthority, Credentials, KeyBinding, Keyring, RootKey, Verifier, identity_of};
 use dfs_fuzz::{Fuzzer, decoder, no_checksums};
 use dfs_namespace::command::{Command, Outcome};
+use dfs_namespace::store::keys;
 use dfs_namespace::{Counters, DentryRow, HoldRow, InodeRow, LocksRow, OrphanRow, TrashRow, XattrRow};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -82,6 +85,43 @@ fn policies_in_extended_attributes() {
         decode(value.as_bytes()).unwrap();
         decoder(&[value.into()], TEXT_MEMORY_BYTES, no_checksums, decode);
     }
+}
+
+#[test]
+fn access_lists_in_extended_attributes() {
+    let samples = [
+        "role:engineer user:alice=read,write role:public",
+        "inherit:17",
+        "adopt:17:none",
+    ]
+    .map(Vec::from);
+    for sample in &samples {
+        SetAccess::of_attribute(sample).unwrap();
+    }
+    decoder(&samples, TEXT_MEMORY_BYTES, no_checksums, SetAccess::of_attribute);
+}
+
+#[test]
+fn keys_of_rows() {
+    let samples = [keys::dentry(InodeId(5), keys::Slot(9))];
+    decoder(&samples, 0, no_checksums, |key| {
+        (keys::first_id(key), keys::slot_of(key), keys::trash_id(key))
+    });
+}
+
+#[test]
+fn configurations() {
+    let sample = format!(
+        "cluster = '{CLUSTER}'\ncredentials = 'keys'\ncipher_library = 'aes-gcm'\n\
+         [node]\nname = 'meta-1'\nlisten = '0.0.0.0:7001'\ndata = 'data'\ncapacity_bytes = 1000\n\
+         [[meta]]\nid = 1\naddress = '10.0.0.1:7001'\n"
+    );
+    let decode = |bytes: &[u8]| {
+        let config: ClusterConfig = toml::from_str(&String::from_utf8_lossy(bytes)).ok()?;
+        Some((config.cluster_id(), config.node?.node_name()))
+    };
+    assert!(matches!(decode(sample.as_bytes()), Some((Ok(_), Ok(_)))));
+    decoder(&[sample.into()], TEXT_MEMORY_BYTES, no_checksums, decode);
 }
 
 fn records(count: u64) -> Vec<String> {
@@ -215,6 +255,64 @@ fn certificates() {
             )
         },
     );
+}
+
+#[test]
+fn files_with_credentials_and_keys() {
+    let scratch = tempfile::tempdir().unwrap();
+    let directory = scratch.path();
+    let authority = CertificateAuthority::generate(CLUSTER).unwrap();
+    authority
+        .issue(NodeName::new(Role::Meta, 1))
+        .unwrap()
+        .save(directory)
+        .unwrap();
+    RootKey::generate().unwrap().save(&directory.join("root.key")).unwrap();
+    let credentials = || {
+        Credentials::load(directory)
+            .and_then(|loaded| dfs_crypto::Signer::new(&loaded))
+            .is_ok()
+    };
+    let root_key = || RootKey::load(&directory.join("root.key")).is_ok();
+    let loaders: [(_, &dyn Fn() -> bool); 3] = [
+        ("cert.pem", &credentials),
+        ("key.pem", &credentials),
+        ("root.key", &root_key),
+    ];
+    for (name, loads) in loaders {
+        let samples = [std::fs::read(directory.join(name)).unwrap()];
+        // Overwritten in place: ext4 flushes a file that is closed after a truncation to nothing.
+        let file = std::fs::File::options().write(true).open(directory.join(name)).unwrap();
+        let decode = |bytes: &[u8]| {
+            file.write_all_at(bytes, 0).unwrap();
+            file.set_len(bytes.len() as u64).unwrap();
+            loads()
+        };
+        decoder(&samples, TEXT_MEMORY_BYTES, no_checksums, decode);
+        assert!(decode(&samples[0]), "{name}");
+    }
+}
+
+#[test]
+fn wrapped_file_keys() {
+    let keyring = Keyring::from(&RootKey::generate().unwrap());
+    let binding = KeyBinding {
+        cluster: CLUSTER,
+        volume: dfs_common::VolumeId::DEFAULT,
+        data: dfs_common::DataId {
+            origin: SessionId(1),
+            number: 2,
+        },
+    };
+    let WrappedKey { kek_version, bytes } = keyring.new_file_key(binding).unwrap();
+    let samples = [bytes];
+    decoder(&samples, TEXT_MEMORY_BYTES, no_checksums, |bytes| {
+        let wrapped = WrappedKey {
+            kek_version,
+            bytes: bytes.to_vec(),
+        };
+        assert_eq!(keyring.file_cipher(binding, &wrapped).is_ok(), bytes == samples[0]);
+    });
 }
 
 #[test]

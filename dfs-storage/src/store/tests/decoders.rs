@@ -5,10 +5,11 @@ use dfs_fuzz::decoder;
 use super::*;
 use crate::store::checkpoint::{self, Chunks};
 use crate::store::format::{
-    Kind, Lsn, RECORD_HEADER_BYTES, Reader, RecordHeader, SegmentHeader, SegmentState, Sequence, Superblock, Writer,
-    header_checksum,
+    DATA_START, Kind, Lsn, RECORD_HEADER_BYTES, Reader, RecordHeader, SegmentHeader, SegmentState, Sequence,
+    Superblock, Writer, header_checksum,
 };
 use crate::store::index::{Entry, Extent, Index, Sealed};
+use crate::store::scan::scan;
 
 const PLACE: (Sequence, u32) = (Sequence(9), 4096);
 
@@ -161,6 +162,41 @@ fn log_records() {
         let (header, meta) = RecordHeader::decode(bytes, PLACE.0, PLACE.1)?;
         Some((header.punched(), Entry::decode(&mut Reader(meta))))
     });
+}
+
+#[test]
+fn segments() {
+    let mut state = Writer::default();
+    entry().encode(&mut state);
+    let mut sample = Vec::new();
+    let mut places = Vec::new();
+    let records = [
+        (Kind::Write, &[1, 2, 3, 4][..], 128),
+        (Kind::Punch, &[], 0),
+        (Kind::State, &state.0, 0),
+    ];
+    for (lsn, (kind, meta, payload)) in (77..).map(Lsn).zip(records) {
+        let header = RecordHeader {
+            lsn,
+            ..header(kind, meta, payload)
+        };
+        places.push((sample.len(), meta.len()));
+        sample.extend(encoded(&header, meta));
+    }
+    // Mends the records that are still in their places.
+    let mend = |bytes: &mut [u8]| {
+        for &(at, meta) in &places {
+            if let Some(record) = bytes.get_mut(at..at + RECORD_HEADER_BYTES + meta) {
+                let (header, meta) = record.split_at(RECORD_HEADER_BYTES);
+                let sum = header_checksum(PLACE.0, DATA_START + at as u32, &header[8..], meta);
+                record[4..8].copy_from_slice(&sum.to_le_bytes());
+            }
+        }
+    };
+    let scanned = |records: &[u8]| scan(&[&[0; DATA_START as usize], records].concat(), PLACE.0, Lsn(77));
+    mend(&mut sample);
+    assert_eq!(scanned(&sample).records.len(), 3);
+    decoder(&[sample], INDEX_MEMORY_BYTES, mend, scanned);
 }
 
 #[test]
