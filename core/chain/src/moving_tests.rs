@@ -146,7 +146,7 @@ fn step(routing: &mut RoutingTable, away: &BTreeSet<StorageId>) -> bool {
 
 /// Repeats rounds until nothing moves. Meanwhile every chain must have at least `least` serving
 /// members.
-fn settle(routing: &mut RoutingTable, away: &BTreeSet<StorageId>, least: usize) {
+fn finish_moves(routing: &mut RoutingTable, away: &BTreeSet<StorageId>, least: usize) {
     for _ in 0..500 {
         for chain in routing.chains.values() {
             assert!(chain.serving().count() >= least, "{chain:?}");
@@ -163,7 +163,7 @@ fn settle(routing: &mut RoutingTable, away: &BTreeSet<StorageId>, least: usize) 
 fn chains_move_to_new_nodes_until_all_have_about_as_many() {
     for nodes in 4..=9 {
         let mut routing = table(nodes);
-        settle(&mut routing, &NOBODY, 3);
+        finish_moves(&mut routing, &NOBODY, 3);
         let load = load(&routing);
         let (most, least) = (load.values().max().unwrap(), load.values().min().unwrap());
         assert!(most - least <= 1, "{load:?}");
@@ -174,14 +174,14 @@ fn chains_move_to_new_nodes_until_all_have_about_as_many() {
 #[test]
 fn a_node_that_drains_ends_in_no_chain_and_can_be_removed() {
     let mut routing = table(4);
-    settle(&mut routing, &NOBODY, 3);
+    finish_moves(&mut routing, &NOBODY, 3);
     assert!(administer(&mut routing, StorageId(1), NodeAction::Drain).unwrap());
     let refusal = administer(&mut routing, StorageId(1), NodeAction::Remove).unwrap_err();
     assert!(
         refusal.code == ErrorCode::Busy && refusal.detail.contains("still in chain"),
         "{refusal}"
     );
-    settle(&mut routing, &NOBODY, 3);
+    finish_moves(&mut routing, &NOBODY, 3);
     assert_eq!(load(&routing)[&1], 0);
     let refusal = administer(&mut routing, StorageId(2), NodeAction::Drain).unwrap_err();
     assert!(refusal.detail.contains("add one first"), "{refusal}");
@@ -196,13 +196,13 @@ fn a_node_that_drains_ends_in_no_chain_and_can_be_removed() {
 #[test]
 fn a_drain_that_is_taken_back_ends_balanced() {
     let mut routing = table(4);
-    settle(&mut routing, &NOBODY, 3);
+    finish_moves(&mut routing, &NOBODY, 3);
     administer(&mut routing, StorageId(1), NodeAction::Drain).unwrap();
     step(&mut routing, &NOBODY);
     step(&mut routing, &NOBODY);
     assert!(administer(&mut routing, StorageId(1), NodeAction::Undrain).unwrap());
     assert!(!administer(&mut routing, StorageId(1), NodeAction::Undrain).unwrap());
-    settle(&mut routing, &NOBODY, 3);
+    finish_moves(&mut routing, &NOBODY, 3);
     let load = load(&routing);
     assert!(
         load.values().max().unwrap() - load.values().min().unwrap() <= 1,
@@ -213,17 +213,17 @@ fn a_drain_that_is_taken_back_ends_balanced() {
 #[test]
 fn a_spare_takes_the_place_of_who_stays_away_unless_that_is_for_maintenance() {
     let mut routing = table(5);
-    settle(&mut routing, &NOBODY, 3);
+    finish_moves(&mut routing, &NOBODY, 3);
     apply(&mut routing, &[down(2)]);
     let before = routing.clone();
-    settle(&mut routing, &NOBODY, 2);
+    finish_moves(&mut routing, &NOBODY, 2);
     assert_eq!(load(&routing)[&2], load(&before)[&2], "it may be back soon");
     administer(&mut routing, StorageId(2), NodeAction::BeginMaintenance).unwrap();
     let away = BTreeSet::from([StorageId(2)]);
-    settle(&mut routing, &away, 2);
+    finish_moves(&mut routing, &away, 2);
     assert_eq!(load(&routing)[&2], load(&before)[&2], "it was announced");
     administer(&mut routing, StorageId(2), NodeAction::EndMaintenance).unwrap();
-    settle(&mut routing, &away, 2);
+    finish_moves(&mut routing, &away, 2);
     assert_eq!(load(&routing)[&2], 0);
     for chain in routing.chains.values() {
         assert_eq!((chain.serving().count(), chain.members.len()), (3, 3));
@@ -309,7 +309,7 @@ proptest! {
                 apply(&mut routing, &[event]);
             }
         }
-        settle(&mut routing, &NOBODY, 1);
+        finish_moves(&mut routing, &NOBODY, 1);
         let load = load(&routing);
         prop_assert!(load.values().max().unwrap() - load.values().min().unwrap() <= 1, "{load:?}");
         for chain in routing.chains.values() {

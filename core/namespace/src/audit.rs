@@ -213,6 +213,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             by,
         } => {
             let detail = format!("conflict {conflict}: {how:?}, by {by}");
+            // Stored trails have this name, and all servers must write the same record.
             ("settle-conflict", Some(*inode), detail)
         }
         CommandKind::Administer { node, action } => ("administer", None, format!("storage-{node}: {action:?}")),

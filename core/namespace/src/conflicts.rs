@@ -38,7 +38,7 @@ enum Refusal {
     Unknown(ConflictId),
     #[error("the other version of conflict {0} is still being brought in")]
     StillCopied(ConflictId),
-    #[error("conflict {id} is settled already: {how}, by {by}")]
+    #[error("conflict {id} is resolved already: {how}, by {by}")]
     Resolved {
         id: ConflictId,
         how: Resolution,

@@ -6,9 +6,9 @@ use super::show::{ClusterArgs, ShowArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConflictsVerb {
-    /// List conflicts that are not settled
+    /// List conflicts that are not resolved
     List {
-        /// Also list settled ones, as far as they are remembered
+        /// Also list resolved ones, as far as they are remembered
         #[arg(long)]
         all: bool,
         /// The same as --output json
@@ -28,7 +28,7 @@ pub(crate) enum ConflictsVerb {
         #[command(flatten)]
         show: ShowArgs,
     },
-    /// Settle one conflict, or every open one according to its file's policy
+    /// Resolve one conflict, or every open one according to its file's policy
     Resolve(ResolveArgs),
 }
 
@@ -45,10 +45,10 @@ pub(crate) struct ResolveArgs {
     /// $DFS_PATH and $DFS_CONFLICT name the file and the conflict)
     #[arg(long, value_name = "COMMAND")]
     pub(crate) run: Option<String>,
-    /// Settle every open conflict: keep-both keeps both versions, app merges them with --run
+    /// Resolve every open conflict: keep-both keeps both versions, app merges them with --run
     #[arg(long)]
     pub(crate) all: bool,
-    /// With --all: also settle new conflicts, until interrupted
+    /// With --all: also resolve new conflicts, until interrupted
     #[arg(long)]
     pub(crate) watch: bool,
     #[command(flatten)]

@@ -15,7 +15,7 @@ pub(super) fn find(conflicts: Vec<ConflictEntry>, id: ConflictId) -> Outcome<Con
     let found = conflicts.into_iter().find(|entry| entry.conflict.id == id);
     found.ok_or_else(|| {
         Failure::new(format!(
-            "there is no conflict {id}; conflicts of removed files, and old settled ones, are forgotten; see: dfs conflicts list --all"
+            "there is no conflict {id}; conflicts of removed files, and old resolved ones, are forgotten; see: dfs conflicts list --all"
         ))
     })
 }

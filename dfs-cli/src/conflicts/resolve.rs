@@ -63,7 +63,7 @@ fn wanted(arguments: &ResolveArgs) -> Outcome<Wanted> {
         (None, _, _) => usage("which conflict? give its number (dfs conflicts list), or --all"),
         (Some(id), Some(keep), None) => Ok(Wanted::Keep(number(id)?, choice(keep)?)),
         (Some(id), None, Some(run)) => Ok(Wanted::Run(number(id)?, run)),
-        (Some(_), None, None) => usage("how should it be settled? --keep current|other|both, or --run COMMAND"),
+        (Some(_), None, None) => usage("how should it be resolved? --keep current|other|both, or --run COMMAND"),
     }
 }
 
@@ -195,7 +195,7 @@ impl Resolver {
                 file(entry)
             ))),
             (ConflictPolicy::LastWriteWins, _) => Err(Failure::new(format!(
-                "conflict {id}: {}: its policy does not settle it; choose: dfs conflicts resolve {id} --keep current|other|both",
+                "conflict {id}: {}: its policy does not resolve it; choose: dfs conflicts resolve {id} --keep current|other|both",
                 file(entry)
             ))),
         }
@@ -271,7 +271,7 @@ mod tests {
     fn what_does_not_go_together_is_said_in_a_line() {
         for (line, says) in [
             ("", "which conflict?"),
-            ("12", "how should it be settled?"),
+            ("12", "how should it be resolved?"),
             ("x12 --keep both", "\"x12\" is not the number of a conflict"),
             ("12 --keep mine", "--keep \"mine\" is none of current, other, both"),
             ("12 --keep both --run merge", "give one of them"),

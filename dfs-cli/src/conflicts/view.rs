@@ -15,7 +15,7 @@ pub(super) struct ConflictView {
     path: Option<String>,
     inode: u64,
     policy: String,
-    /// found (the other version is still being copied), open, settled
+    /// found (the other version is still being copied), open, resolved
     state: &'static str,
     found: String,
     differing_bytes: u64,
@@ -29,7 +29,7 @@ pub(super) struct ConflictView {
     /// chunk size unknown.
     ranges_of: &'static str,
     ranges: Vec<RangeView>,
-    settled: Option<ResolutionView>,
+    resolved: Option<ResolutionView>,
     next: String,
 }
 
@@ -91,7 +91,7 @@ pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictVi
             length: u64::from(count) * block,
         })
         .collect();
-    let settled = match &conflict.state {
+    let resolved = match &conflict.state {
         ConflictState::Found | ConflictState::Open => None,
         ConflictState::Resolved { at, how, by } => Some(ResolutionView {
             how: *how,
@@ -107,7 +107,7 @@ pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictVi
         state: match conflict.state {
             ConflictState::Found => "found",
             ConflictState::Open => "open",
-            ConflictState::Resolved { .. } => "settled",
+            ConflictState::Resolved { .. } => "resolved",
         },
         found: utc(conflict.found_at),
         differing_bytes: ranges.iter().map(|range| range.length).sum(),
@@ -118,7 +118,7 @@ pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictVi
         other: version_view(&divergence.theirs, divergence.theirs_at),
         ranges_of: if layout.is_some() { "file" } else { "chunk" },
         ranges,
-        settled,
+        resolved,
         next: next(entry),
     }
 }
@@ -128,7 +128,7 @@ fn next(entry: &ConflictEntry) -> String {
     let id = entry.conflict.id;
     let by_hand = format!("dfs conflicts resolve {id} --keep current|other|both");
     match (&entry.conflict.state, entry.conflict.policy) {
-        (ConflictState::Resolved { .. }, _) => "nothing: it is settled".into(),
+        (ConflictState::Resolved { .. }, _) => "nothing: it is resolved".into(),
         _ if entry.path.is_none() => "nothing: the file is gone".into(),
         (ConflictState::Found, _) => "wait: the other version is still being copied".into(),
         (ConflictState::Open, ConflictPolicy::KeepBoth) => {
@@ -148,8 +148,8 @@ impl ConflictView {
     }
 
     fn state_text(&self) -> String {
-        let settled = self.settled.as_ref().map(|settled| settled.how.to_string());
-        settled.unwrap_or_else(|| self.state.to_owned())
+        let resolved = self.resolved.as_ref().map(|resolved| resolved.how.to_string());
+        resolved.unwrap_or_else(|| self.state.to_owned())
     }
 }
 
@@ -204,8 +204,8 @@ pub(super) fn show_lines(view: &ConflictView) -> Vec<String> {
             (range.offset + range.length).saturating_sub(1)
         )
     }));
-    lines.push(match &view.settled {
-        Some(settled) => format!("  settled {}, by {}: {}", settled.at, settled.by, settled.how),
+    lines.push(match &view.resolved {
+        Some(resolved) => format!("  resolved {}, by {}: {}", resolved.at, resolved.by, resolved.how),
         None => format!("  {}", view.state),
     });
     lines.push(format!("next: {}", view.next));
@@ -249,7 +249,7 @@ mod tests {
         }
     }
 
-    fn settled() -> ConflictState {
+    fn resolved() -> ConflictState {
         ConflictState::Resolved {
             at: Timestamp::from_parts(0, 0),
             how: Resolution::Both,
@@ -260,7 +260,7 @@ mod tests {
     #[test]
     fn a_list_is_a_table_or_says_that_there_is_nothing() {
         assert_eq!(list_lines(&[]), ["no conflicts"]);
-        let mut nameless = entry(ConflictPolicy::LastWriteWins, settled());
+        let mut nameless = entry(ConflictPolicy::LastWriteWins, resolved());
         nameless.path = None;
         let open = entry(ConflictPolicy::Application, ConflictState::Open);
         let views = [view(&open, None), view(&nameless, None)];
@@ -297,9 +297,9 @@ mod tests {
                 "next: merge them: dfs conflicts resolve 71 --run COMMAND; or choose: dfs conflicts resolve 71 --keep current|other|both",
             ]
         );
-        let over = show_lines(&view(&entry(ConflictPolicy::KeepBoth, settled()), None));
+        let over = show_lines(&view(&entry(ConflictPolicy::KeepBoth, resolved()), None));
         assert!(over.contains(&"    bytes 0 to 4095".to_owned()), "{over:?}");
-        assert!(over.contains(&"  settled 1970-01-01T00:00:00Z, by mount host:/mnt: both kept".to_owned()));
-        assert_eq!(over.last().unwrap(), "next: nothing: it is settled");
+        assert!(over.contains(&"  resolved 1970-01-01T00:00:00Z, by mount host:/mnt: both kept".to_owned()));
+        assert_eq!(over.last().unwrap(), "next: nothing: it is resolved");
     }
 }

@@ -110,7 +110,7 @@ impl Client {
             how,
             by: by.to_owned(),
         };
-        let what = || format!("settlement of conflict {id}");
+        let what = || format!("resolution of conflict {id}");
         let deadline = self.mount().deadline();
         let answer = self.leader().ask(&request, deadline, Duration::ZERO, &what).await;
         match answer.map_err(or_gone(id)) {

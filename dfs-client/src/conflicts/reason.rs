@@ -9,7 +9,7 @@ use dfs_common::{ConflictId, ConflictState, Error, ErrorCode, InodeId, Resolutio
 pub(super) enum Reason {
     #[error("conflict {0}: the other version is still being copied; try again in a moment")]
     NotSafeYet(ConflictId),
-    #[error("conflict {id} is settled already: {how}, by {by}; see: dfs conflicts show {id}")]
+    #[error("conflict {id} is resolved already: {how}, by {by}; see: dfs conflicts show {id}")]
     Resolved {
         id: ConflictId,
         how: Resolution,
@@ -17,7 +17,7 @@ pub(super) enum Reason {
     },
     #[error("the file of conflict {0} is gone: nothing is left to do")]
     Gone(ConflictId),
-    #[error("conflict {0}: nothing is left of the other version; settle it: dfs conflicts resolve {0} --keep current")]
+    #[error("conflict {0}: nothing is left of the other version; resolve it: dfs conflicts resolve {0} --keep current")]
     OtherVersionLost(ConflictId),
     #[error("conflict {0}: it names blocks that no chunk of the file has")]
     NoSuchBlocks(ConflictId),

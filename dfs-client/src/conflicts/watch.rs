@@ -136,7 +136,7 @@ impl Watch {
         if now.is_ok_and(|now| now.conflict.state == ConflictState::Open) {
             tracing::warn!(conflict = id.0, %error, again_s = pause.as_secs(), "the other version could not be saved as a file yet");
         } else {
-            tracing::debug!(conflict = id.0, %error, "another mount settled it, or its file is gone");
+            tracing::debug!(conflict = id.0, %error, "another mount resolved it, or its file is gone");
         }
     }
 }

@@ -163,7 +163,7 @@ async fn the_current_version_stays() {
     assert!(
         again
             .detail
-            .contains("settled already: current version kept, by a test"),
+            .contains("resolved already: current version kept, by a test"),
         "{again}"
     );
 }
@@ -296,7 +296,7 @@ async fn what_its_maker_made_before_it_died_stays() {
     setup.resolve(Choice::Both).await.unwrap();
     let made = setup.sibling().await;
 
-    // As if the maker had died just before it settled the conflict.
+    // As if the maker had died just before it resolved the conflict.
     let mut entry = setup.entry();
     entry.conflict.state = ConflictState::Open;
     {
@@ -412,7 +412,7 @@ async fn a_mount_keeps_both_by_itself() {
     };
     tokio::time::timeout(Duration::from_secs(20), found).await.unwrap();
     let ConflictState::Resolved { how, by, .. } = setup.entry().conflict.state else {
-        panic!("it was settled a moment ago");
+        panic!("it was resolved a moment ago");
     };
     assert_eq!((how, &by[..10]), (Resolution::Both, "mount test"));
     assert!(whole(&setup.client, setup.sibling().await).await == setup.other);

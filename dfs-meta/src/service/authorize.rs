@@ -122,7 +122,7 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             "clients and admins",
         ),
         MetaRequest::Conflicts { .. } | MetaRequest::ResolveConflict { .. } => (
-            "list and settle conflicts",
+            "list and resolve conflicts",
             matches!(peer.role, Role::Client | Role::Admin),
             "clients and admins",
         ),

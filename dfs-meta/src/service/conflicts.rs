@@ -46,7 +46,7 @@ pub(super) async fn resolve(
         }
         .into());
     }
-    info!(%peer, %conflict, %inode, %how, by, "a conflict is settled");
+    info!(%peer, %conflict, %inode, %how, by, "a conflict is resolved");
     let command = CommandKind::ResolveConflict {
         inode,
         conflict,

@@ -231,13 +231,13 @@ fn check(cluster: &HostCluster) {
         "what is merely ahead is no conflict"
     );
 
-    let lww = conflict(cluster, "lww", |found| found["state"] == "settled");
-    assert_eq!(lww["settled"]["how"], "current");
+    let lww = conflict(cluster, "lww", |found| found["state"] == "resolved");
+    assert_eq!(lww["resolved"]["how"], "current");
     assert_eq!(lww["ranges"][0]["length"], BLOCK);
 
     // A mount resolves this one by itself.
-    let both = conflict(cluster, "keep-both", |found| found["state"] == "settled");
-    assert_eq!(both["settled"]["how"], "both");
+    let both = conflict(cluster, "keep-both", |found| found["state"] == "resolved");
+    assert_eq!(both["resolved"]["how"], "both");
     let sibling = mounts[0]
         .join("keep-both")
         .join(format!("file.conflict-{}", both["id"]));
@@ -271,9 +271,9 @@ fn check(cluster: &HostCluster) {
     let sibling = mounts[1].join("by-hand").join(format!("file.conflict-{number}"));
     assert_eq!(content(&sibling), expected(OLD_HEAD));
     let again = cluster.admin(&["conflicts", "resolve", &number, "--keep", "other"]);
-    assert!(!again.ok() && again.stderr.contains("settled"), "{}", again.stderr);
+    assert!(!again.ok() && again.stderr.contains("resolved"), "{}", again.stderr);
     for found in conflicts(cluster) {
-        assert_eq!(found["state"], "settled", "{found:#?}");
+        assert_eq!(found["state"], "resolved", "{found:#?}");
     }
     let everywhere = mounts[0].to_str().unwrap();
     let _ = cluster.admin(&["verify", everywhere]).expect_ok("dfs verify");

@@ -370,7 +370,7 @@ impl World {
             return MetaResponse::Failed(ErrorCode::NotFound.into());
         };
         if entry.conflict.state.is_resolved() {
-            return MetaResponse::Failed(Error::new(ErrorCode::InvalidArgument, "it is settled already"));
+            return MetaResponse::Failed(Error::new(ErrorCode::InvalidArgument, "it is resolved already"));
         }
         let at = Timestamp::default();
         entry.conflict.state = ConflictState::Resolved { at, how, by };

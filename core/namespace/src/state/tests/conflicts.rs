@@ -164,7 +164,7 @@ fn the_policy_decides_and_the_same_question_has_the_same_answer() {
 }
 
 #[test]
-fn the_other_versions_blocks_go_when_it_is_settled_and_when_the_file_goes() {
+fn the_other_versions_blocks_go_when_it_is_resolved_and_when_the_file_goes() {
     let mut bench = Bench::new();
     let file = bench.file_with(TOP, "file", ConflictPolicy::Application);
     let keep = |bench: &mut Bench, counter| match bench.diverged(divergence(file, counter, &[(3, 1)])) {
@@ -210,7 +210,7 @@ fn the_other_versions_blocks_go_when_it_is_settled_and_when_the_file_goes() {
 }
 
 #[test]
-fn settled_ones_are_bounded_and_paths_are_found() {
+fn resolved_ones_are_bounded_and_paths_are_found() {
     let mut bench = Bench::new();
     let outer = bench.mkdir(TOP, "outer").unwrap().inode;
     let inner = bench.mkdir(outer, "inner").unwrap().inode;
