@@ -18,7 +18,7 @@ use crate::runtime::block_on;
 use crate::status::{ChainView, chain_view};
 
 #[derive(Debug, Serialize)]
-struct PlaceView {
+struct WhereView {
     path: String,
     inode: u64,
     data: Option<DataId>,
@@ -38,7 +38,7 @@ pub(crate) fn show(arguments: &WhereArgs) -> Outcome {
     let within = entry.within(&path).unwrap_or_default();
     let loaded = cluster_of(&arguments.show.cluster, &entry)?;
     let (attributes, places) = block_on(ask(&loaded, &within))?;
-    let view = PlaceView {
+    let view = WhereView {
         path: path.display().to_string(),
         inode: attributes.inode.get(),
         data: attributes.file.as_ref().map(|file| file.data),
@@ -128,7 +128,7 @@ pub(crate) fn cluster_of(cluster: &ClusterArgs, entry: &MountEntry) -> Outcome<L
     config::find(cluster)
 }
 
-fn print(view: &PlaceView) {
+fn print(view: &WhereView) {
     let chunk_size = view.chunk_size_bytes.map_or(String::new(), |size| {
         format!(", chunks of {}", output::bytes(u64::from(size)))
     });

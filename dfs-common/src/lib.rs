@@ -55,7 +55,7 @@ pub use id::{
 pub use layout::Layout;
 pub use level::Level;
 pub use lock::{FileLock, LockFamily, LockKind, LockOwner, LockRange, LockRefusal, LockTable};
-pub use name::ValidName;
+pub use name::{Place, ValidName};
 pub use policy::{ConflictPolicy, Policy, PolicyChange, Profile};
 pub use time::Timestamp;
 pub use token::{Token, TokenId, TokenInfo, TokenRequest};

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorCode, Reason};
+use crate::id::InodeId;
 use crate::units::NAME_MAX_BYTES;
 
 /// 1 to 255 bytes without `/` and NUL, and neither `.` nor `..`. Not necessarily UTF-8.
@@ -69,6 +70,9 @@ impl fmt::Debug for ValidName {
         write!(f, "\"{}\"", self.0.escape_ascii())
     }
 }
+
+/// A name in a directory.
+pub type Place<'a> = (InodeId, &'a ValidName);
 
 #[cfg(test)]
 mod tests {

@@ -31,5 +31,5 @@ pub use continuity::{Break, Continuity, Reached};
 pub use head::{Hash, Head};
 pub use malformed::Malformed;
 pub use note::{Note, Signature, key_id};
-pub use record::{Actor, DETAIL_MAX_BYTES, Place, Record};
+pub use record::{Actor, DETAIL_MAX_BYTES, Record, RecordedPlace};
 pub use trail::{Changes, SEGMENT_BYTES, Segment, Trail};

@@ -29,9 +29,9 @@ pub struct Record<'a> {
     /// One word, such as `create`.
     pub action: Cow<'a, str>,
     pub inode: Option<InodeId>,
-    pub at: Option<Place<'a>>,
+    pub at: Option<RecordedPlace<'a>>,
     /// The new place of something that was moved.
-    pub to: Option<Place<'a>>,
+    pub to: Option<RecordedPlace<'a>>,
     /// Why it was refused: the name of an error code. `None`: it was done.
     pub denied: Option<Cow<'a, str>>,
     /// For people. Empty if there is nothing to add.
@@ -51,14 +51,14 @@ pub enum Actor<'a> {
     Group,
 }
 
-/// A name in a directory.
+/// A name in a directory, as a record has it: the name need not be a valid one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct RecordedPlace<'a> {
     pub directory: InodeId,
     pub name: Cow<'a, [u8]>,
 }
 
-impl<'a> Place<'a> {
+impl<'a> RecordedPlace<'a> {
     pub fn new(directory: InodeId, name: &'a [u8]) -> Self {
         let name = Cow::Borrowed(name);
         Self { directory, name }
@@ -103,8 +103,8 @@ impl<'a> Record<'a> {
             rest = after;
             match key {
                 "inode" => record.inode = Some(InodeId(value.parse().map_err(|_| bad())?)),
-                "at" => record.at = Some(Place::parse(value).ok_or_else(bad)?),
-                "to" => record.to = Some(Place::parse(value).ok_or_else(bad)?),
+                "at" => record.at = Some(RecordedPlace::parse(value).ok_or_else(bad)?),
+                "to" => record.to = Some(RecordedPlace::parse(value).ok_or_else(bad)?),
                 "denied" => record.denied = Some(value.into()),
                 _ => return Err(bad()),
             }
@@ -168,17 +168,17 @@ impl fmt::Display for Actor<'_> {
     }
 }
 
-impl Place<'_> {
-    fn parse(text: &str) -> Option<Place<'_>> {
+impl RecordedPlace<'_> {
+    fn parse(text: &str) -> Option<RecordedPlace<'_>> {
         let (directory, name) = text.split_once('/')?;
-        Some(Place {
+        Some(RecordedPlace {
             directory: InodeId(directory.parse().ok()?),
             name: unescape(name)?,
         })
     }
 }
 
-impl fmt::Display for Place<'_> {
+impl fmt::Display for RecordedPlace<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/", self.directory.0)?;
         if self.name.iter().all(|&byte| byte.is_ascii_graphic() && byte != b'%') {

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use dfs_common::{ClusterId, InodeId, NodeName, Role, SessionId, Timestamp};
 
 use crate::export::{Fault, Header, Reader, line};
-use crate::{Actor, Checkpoint, Head, Note, Place, Record, Segment, Signature, Trail};
+use crate::{Actor, Checkpoint, Head, Note, Record, RecordedPlace, Segment, Signature, Trail};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 
@@ -16,7 +16,7 @@ fn records(count: u64) -> Vec<String> {
         let name = format!("file {n}");
         Record {
             inode: Some(InodeId(n)),
-            at: Some(Place::new(InodeId(1), name.as_bytes())),
+            at: Some(RecordedPlace::new(InodeId(1), name.as_bytes())),
             ..Record::new(Timestamp::from_nanos(n.cast_signed()), by, SessionId(1), "create")
         }
         .to_string()
@@ -165,7 +165,7 @@ proptest! {
             _ => Actor::Group,
         };
         let name: Vec<u8> = name.into_iter().filter(|&byte| byte != b'/').collect();
-        let place = Place::new(InodeId(5), &name);
+        let place = RecordedPlace::new(InodeId(5), &name);
         let record = Record {
             inode: inode.map(InodeId),
             at: Some(place.clone()),

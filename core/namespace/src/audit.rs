@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use dfs_audit::{Actor, Place, Record};
+use dfs_audit::{Actor, Record, RecordedPlace};
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
 use dfs_common::{Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalName, SessionId, Timestamp, User};
 
@@ -58,7 +58,7 @@ pub(crate) fn describe_change<'a>(
     record.action = action.into();
     let mut places = op
         .names()
-        .map(|(directory, name)| Place::new(directory, name.as_bytes()));
+        .map(|(directory, name)| RecordedPlace::new(directory, name.as_bytes()));
     (record.at, record.to) = (places.next(), places.next());
     record.detail = detail(op, answer);
     Some(record)

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dfs_audit::{Place, Record};
+use dfs_audit::{Record, RecordedPlace};
 use dfs_client::AdminClient;
 use dfs_common::InodeId;
 use dfs_common::wire::audit::AUDIT_PATHS_MAX;
@@ -18,7 +18,7 @@ pub(crate) struct Paths {
     /// Paths from the cluster. `None`: the inode no longer exists.
     present: BTreeMap<InodeId, Option<Vec<u8>>>,
     /// Last places of inodes that no longer exist.
-    recorded: BTreeMap<InodeId, Place<'static>>,
+    recorded: BTreeMap<InodeId, RecordedPlace<'static>>,
 }
 
 impl Paths {
@@ -38,7 +38,8 @@ impl Paths {
             .iter()
             .map(|(_, record)| record)
             .filter(|record| record.denied.is_none());
-        let last: BTreeMap<InodeId, &Place<'_>> = done.filter_map(|it| Some((it.inode?, it.at.as_ref()?))).collect();
+        let last: BTreeMap<InodeId, &RecordedPlace<'_>> =
+            done.filter_map(|it| Some((it.inode?, it.at.as_ref()?))).collect();
         loop {
             wanted.retain(|inode| !self.present.contains_key(inode));
             if wanted.is_empty() {
@@ -52,7 +53,7 @@ impl Paths {
                         && let Some(place) = last.get(&inode)
                     {
                         let (directory, name) = (place.directory, place.name.to_vec().into());
-                        self.recorded.insert(inode, Place { directory, name });
+                        self.recorded.insert(inode, RecordedPlace { directory, name });
                         wanted.insert(directory);
                     }
                     self.present.insert(inode, path);
@@ -72,7 +73,7 @@ impl Paths {
         (path, record.to.as_ref().map(|to| self.place(to, 0)))
     }
 
-    fn place(&self, place: &Place<'_>, depth: usize) -> String {
+    fn place(&self, place: &RecordedPlace<'_>, depth: usize) -> String {
         let above = self.inode(place.directory, depth);
         format!("{above}/{}", String::from_utf8_lossy(&place.name))
     }

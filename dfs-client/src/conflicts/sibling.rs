@@ -42,8 +42,8 @@ fn unfinished_name(id: ConflictId) -> Result<ValidName> {
     ValidName::new(format!(".conflict-{id}-{:016x}", u64::from_le_bytes(lot)).into_bytes())
 }
 
-/// A directory and the name in it.
-struct Place {
+/// Where the file with the conflict is; its sibling goes into the same directory.
+struct OriginalPath {
     parent: InodeId,
     name: ValidName,
     /// The path up to the name.
@@ -170,7 +170,7 @@ impl Client {
     }
 
     /// Resolves the file's path down to its directory.
-    async fn place_of(&self, versions: &Versions) -> Result<Place> {
+    async fn place_of(&self, versions: &Versions) -> Result<OriginalPath> {
         let names = versions
             .path()
             .split(|&byte| byte == b'/')
@@ -197,7 +197,7 @@ impl Client {
             return Err(moved());
         }
         let directory = names.iter().flat_map(|name| [&b"/"[..], name].concat()).collect();
-        Ok(Place {
+        Ok(OriginalPath {
             parent,
             name,
             directory,

@@ -14,8 +14,8 @@ use crate::convert::{self, Creation};
 use crate::operation::Operation;
 use crate::requests::Subject;
 
-/// A name that a request contains, and its directory.
-type Place = (InodeId, Result<ValidName>);
+/// A directory and a name as a request contains them: the name may be invalid.
+type RequestedPlace = (InodeId, Result<ValidName>);
 
 impl Handlers {
     pub(crate) fn lookup(&self, request: &Request, parent: InodeId, name: &OsStr, reply: ReplyEntry) {
@@ -74,7 +74,7 @@ impl Handlers {
     pub(crate) fn mknod(
         &self,
         request: &Request,
-        (parent, name): Place,
+        (parent, name): RequestedPlace,
         kind: Result<FileKind>,
         rdev: u32,
         new: Creation,
@@ -87,7 +87,7 @@ impl Handlers {
         });
     }
 
-    pub(crate) fn mkdir(&self, request: &Request, (parent, name): Place, new: Creation, reply: ReplyEntry) {
+    pub(crate) fn mkdir(&self, request: &Request, (parent, name): RequestedPlace, new: Creation, reply: ReplyEntry) {
         let client = self.client.clone();
         let subject = Subject::changing(request, Operation::Mkdir, parent);
         self.serve_entry(subject, reply, (parent, name), |name| async move {
@@ -98,7 +98,7 @@ impl Handlers {
     pub(crate) fn symlink(
         &self,
         request: &Request,
-        (parent, name): Place,
+        (parent, name): RequestedPlace,
         target: Vec<u8>,
         owner: Caller,
         reply: ReplyEntry,
@@ -110,7 +110,7 @@ impl Handlers {
         });
     }
 
-    pub(crate) fn link(&self, request: &Request, inode: InodeId, (parent, name): Place, reply: ReplyEntry) {
+    pub(crate) fn link(&self, request: &Request, inode: InodeId, (parent, name): RequestedPlace, reply: ReplyEntry) {
         let (client, answers) = (self.client.clone(), self.answers.clone());
         let caller = convert::caller(request);
         let subject = Subject::changing(request, Operation::Link, inode);
@@ -121,14 +121,14 @@ impl Handlers {
         });
     }
 
-    pub(crate) fn unlink(&self, request: &Request, (parent, name): Place, reply: ReplyEmpty) {
+    pub(crate) fn unlink(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
         let (client, caller) = (self.client.clone(), convert::caller(request));
         let subject = Subject::changing(request, Operation::Unlink, parent);
         let work = async move { client.unlink(caller, parent, &name?).await };
         self.serve_empty(subject, reply, work);
     }
 
-    pub(crate) fn rmdir(&self, request: &Request, (parent, name): Place, reply: ReplyEmpty) {
+    pub(crate) fn rmdir(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
         let (client, caller) = (self.client.clone(), convert::caller(request));
         let subject = Subject::changing(request, Operation::Rmdir, parent);
         let work = async move { client.rmdir(caller, parent, &name?).await };
@@ -138,8 +138,8 @@ impl Handlers {
     pub(crate) fn rename(
         &self,
         request: &Request,
-        (parent, name): Place,
-        (new_parent, new_name): Place,
+        (parent, name): RequestedPlace,
+        (new_parent, new_name): RequestedPlace,
         flags: RenameFlags,
         reply: ReplyEmpty,
     ) {

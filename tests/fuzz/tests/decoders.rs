@@ -5,7 +5,7 @@
 use std::os::unix::fs::FileExt;
 
 use dfs_audit::export::{Header, Reader, line};
-use dfs_audit::{Actor, Checkpoint, Head, Note, Place, Record, Segment, Signature, Trail};
+use dfs_audit::{Actor, Checkpoint, Head, Note, Record, RecordedPlace, Segment, Signature, Trail};
 use dfs_common::config::{CipherLibrary, ClusterConfig};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceChange, SetAccess, WrappedKey};
@@ -129,7 +129,7 @@ fn records(count: u64) -> Vec<String> {
         let name = format!("file {number}");
         Record {
             inode: Some(InodeId(number)),
-            at: Some(Place::new(InodeId(1), name.as_bytes())),
+            at: Some(RecordedPlace::new(InodeId(1), name.as_bytes())),
             detail: "mode 644".into(),
             ..Record::new(
                 Timestamp::from_nanos(number.cast_signed()),

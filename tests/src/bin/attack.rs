@@ -41,7 +41,7 @@ struct Options {
     bystander: bool,
 }
 
-fn tell(outcome: &Outcome) -> bool {
+fn report(outcome: &Outcome) -> bool {
     println!("  before  {}\n  during  {}", outcome.before, outcome.during);
     println!(
         "  p99 is {:.1} times as high",
@@ -95,7 +95,7 @@ fn attack(target: &Target, options: &Options) -> anyhow::Result<bool> {
     let [before, during] = [options.seconds_before, options.seconds].map(Duration::from_secs);
     for attacks in sized.chunks(together) {
         println!("{attacks:?}");
-        held &= tell(&wage(target, attacks, before, during)?);
+        held &= report(&wage(target, attacks, before, during)?);
     }
     println!("what the servers hold afterwards:");
     holdings(target)?;

@@ -4,7 +4,7 @@
 use dfs_common::inode_rules::check_replacement;
 use dfs_common::units::LINK_MAX;
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, RenameMode};
-use dfs_common::{ErrorCode, InodeId, ValidName};
+use dfs_common::{ErrorCode, InodeId, Place};
 use rustc_hash::FxHashSet;
 
 use super::create::{Node, mknod};
@@ -26,8 +26,6 @@ const WHITEOUT: Node<'_> = Node {
     rdev: 0,
     key: None,
 };
-
-type Place<'a> = (InodeId, &'a ValidName);
 
 pub(crate) fn rename<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,

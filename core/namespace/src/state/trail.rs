@@ -1,7 +1,7 @@
 //! The audit trail: `apply` adds to it what each command did, and who asked for that. So all
 //! servers have the same records.
 
-use dfs_audit::{Actor, Changes, Checkpoint, Place, Record, SEGMENT_BYTES, Trail};
+use dfs_audit::{Actor, Changes, Checkpoint, Record, RecordedPlace, SEGMENT_BYTES, Trail};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::NamespaceChange;
@@ -117,7 +117,7 @@ impl Audit {
         for denial in denials {
             let by = actor(rows, Some(denial.asker))?;
             let places = denial.places.iter();
-            let mut places = places.map(|(directory, name)| Place::new(*directory, name.as_bytes()));
+            let mut places = places.map(|(directory, name)| RecordedPlace::new(*directory, name.as_bytes()));
             self.push(&Record {
                 inode: denial.inode,
                 at: places.next(),
