@@ -9,7 +9,7 @@ use crate::fuzzer::Fuzzer;
 
 /// Damaged copies of each sample. `FUZZ_SEEDS` sets another number. With `FUZZ_SECONDS`, each
 /// decoder gets further copies until that time is over.
-const COPIES: u64 = 2_000;
+const COPIES: u64 = 20_000;
 
 /// Characters that separate the parts of our text formats, or begin other kinds of values.
 const TEXT: &[u8] = b" \n\t/:=.,-+%\"{}[]0189azAZ";
