@@ -75,6 +75,11 @@ bugs! {
         ConfigurationSendsNothing = "after a new configuration, pending mutations are not sent";
         RetiredServes = "a member that has promised to stop continues to serve";
         StoreErrorIsDone = "a store's refusal counts as success";
+        LeaseFromAnswer = "a lease starts when the answer to a heartbeat arrives";
+        EarlierRoleTaken = "a process takes the roles of its node's earlier process";
+        TicksForgotten = "members are not told that time passes";
+        ResyncReportedOnce = "the end of a resync is reported only once";
+        AbsentMemberDeletes = "a member that does not serve deletes its chunks as if it had left";
         NameDedupeForgets = "the answer to a metadata change is not remembered";
         SnapshotWithoutDedupe = "a snapshot lacks the remembered answers";
     }

@@ -3,15 +3,16 @@
 //!
 //! The crate `dfs-replica` decides what a member of a chain does; this crate is the disk and the
 //! network around it. `store` is the block log, and `member_store` connects a member to it.
-//! `service` passes events to the members and carries out their effects. It has all the async code;
-//! the other modules need no runtime.
+//! `driver` passes events to the members and carries out their effects. `service` gives it threads,
+//! timers and the network, and has all the async code; the other modules need no runtime.
 
 pub mod condemned;
 pub mod copying;
 pub mod divergence;
+pub mod driver;
 pub mod member_store;
 pub mod reading;
 pub mod service;
 pub mod store;
 
-pub use service::{Ended, Lease, StorageOptions, StorageServer};
+pub use service::{Ended, StorageOptions, StorageServer};

@@ -117,6 +117,7 @@ const PURE: &[&str] = &[
     "core/replica/src",
     "dfs-client/src/meta/held.rs",
     "dfs-client/src/meta/held",
+    "dfs-storage/src/driver",
     "tests/history/src",
 ];
 
@@ -136,7 +137,8 @@ const IMPURE_WORDS: &[&str] = &[
 /// stop while the machine is suspended, as that of `std::time::Instant` and tokio does. (The clock
 /// of a granter or a voter may: that only makes it wait longer.)
 const LEASES: &[&str] = &[
-    "dfs-storage/src/service/lease.rs",
+    "dfs-storage/src/driver",
+    "dfs-storage/src/service/clock.rs",
     "dfs-meta/src/service/clock.rs",
     "dfs-meta/src/service/leader",
     "dfs-consensus/src/confirm.rs",
@@ -265,7 +267,7 @@ fn leases_are_measured_by_the_clock_that_counts_suspension() {
             );
         }
     }
-    let storage = fs::read_to_string(root().join("dfs-storage/src/service/lease.rs")).expect("readable");
+    let storage = fs::read_to_string(root().join("dfs-storage/src/service/clock.rs")).expect("readable");
     assert!(
         storage.contains("Self::with_clock(BootInstant::now)"),
         "leases in service use another clock"

@@ -24,9 +24,10 @@ pub enum Effect {
         epoch: Epoch,
         chunk: ChunkId,
     },
-    /// At a syncing member: answers this waiter with a list of the store's chunks.
+    /// At a syncing member: answers this waiter with a list of the store's chunks in this epoch.
     List {
         waiter: WaiterId,
+        epoch: Epoch,
         after: Option<ChunkId>,
         limit: u32,
     },
@@ -99,11 +100,7 @@ impl Message {
             to,
             payload: Bytes::new(),
             after_ms: 0,
-            within_ms: if planted::is(Bug::DeadlineForgotten) {
-                u64::from(u32::MAX)
-            } else {
-                within_ms(&request)
-            },
+            within_ms: within_ms(&request),
             request,
             then,
         }

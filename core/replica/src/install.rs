@@ -20,6 +20,7 @@ impl ReplicaCore {
         self.intake.activate();
         self.effects.push(Effect::List {
             waiter: sender.waiter,
+            epoch: sender.epoch,
             after,
             limit: limit.min(MAX_INVENTORY),
         });

@@ -1,8 +1,7 @@
 //! A member of a chain as its node runs it: the core, and the state that the node's heartbeat
 //! reports to the metadata group.
 //!
-//! A storage node's service runs it with a real disk and network, the simulator with virtual ones.
-//! Behaviour that both need is here, so that the simulator tests it.
+//! The driver in `dfs-storage` runs it, in a real node and in the simulator alike.
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::ResyncProgress;
@@ -98,7 +97,6 @@ impl Member {
             lease: now.lease && (!retired || planted::is(Bug::RetiredServes)),
             ..now
         };
-        let is_configuration = matches!(input, Input::Configure(_));
         let mut work = Work::default();
         for effect in self.core.step(now, input, store) {
             match effect {
@@ -111,7 +109,6 @@ impl Member {
                     self.rest = self.rest.max((epoch, rest));
                     work.has_news = true;
                 }
-                Effect::Send(_) if is_configuration && planted::is(Bug::ConfigurationSendsNothing) => {}
                 effect => work.effects.push(effect),
             }
         }

@@ -47,7 +47,7 @@ pub(crate) async fn run(node: Arc<Node>, data: PathBuf) {
         }
         // With a lease, a leader that a quorum follows knows this process, so the table is no older
         // than the process's return.
-        let leased = node.has_lease(node.lease.now_ms()) && node.serves_everywhere();
+        let leased = node.has_lease() && node.serves_everywhere();
         if !leased || node.damage.counts().open > 0 || !is_replaced(&node.routing(), node.id) {
             continue;
         }

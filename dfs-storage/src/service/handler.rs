@@ -11,14 +11,14 @@ use dfs_common::{
     BlockIndex, ChainId, ChunkId, CutEpoch, Epoch, Error, Level, MemberState, NodeName, Result, Role, RoutingTable,
     SessionId, StorageId, UserId, layout,
 };
-use dfs_replica::{Answer, EPOCH_WAIT_MS, Input, has_reached, session_expired, target};
+use dfs_replica::{EPOCH_WAIT_MS, Input, session_expired, target};
 
-use super::blocking::blocking;
-use super::chain::Chain;
-use super::node::Node;
+use super::blocking::{blocking, moved};
+use super::node::{Chain, Node};
 use super::request_error::RequestError;
 use super::scrubber;
 use super::syncer::let_disk_catch_up;
+use crate::driver::response;
 use crate::reading::Read;
 use crate::store::DigestOf;
 
@@ -94,25 +94,21 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
 /// Returns the chain as soon as it has reached `epoch`, or in the epoch that it has after
 /// [`EPOCH_WAIT`].
 async fn chain_at(node: &Arc<Node>, id: ChainId, epoch: Epoch) -> Result<Arc<Chain>> {
-    let ready = |node: &Node| node.chain(id).filter(|chain| has_reached(chain.epoch(), epoch));
-    if let Some(chain) = ready(node) {
+    let ready = || node.driver.chain_at(id, epoch);
+    if let Some(chain) = ready() {
         return Ok(chain);
     }
-    let mut table = node.table.subscribe();
+    let mut changes = node.reconfigured.subscribe();
     node.refresh.notify_one();
     let _ = tokio::time::timeout(EPOCH_WAIT, async {
-        while ready(node).is_none() {
-            if table.changed().await.is_err() {
+        while ready().is_none() {
+            if changes.changed().await.is_err() {
                 return;
             }
         }
     })
     .await;
-    let missing = RequestError::NotInChain {
-        node: node.id,
-        chain: id,
-    };
-    node.chain(id).ok_or_else(|| missing.into())
+    node.driver.chain_after_wait(id)
 }
 
 /// Checks that `from` is bringing a member of the chain up to date: a storage node sends writes of
@@ -160,12 +156,12 @@ async fn check_member(node: &Arc<Node>, from: StorageId, chain: ChainId, chunk: 
         let info = table.chain(chain);
         info.is_some_and(|info| info.members.iter().any(|member| member.node == from))
     };
-    let mut table = node.table.subscribe();
-    if is_member(&table.borrow()) {
+    let mut changes = node.reconfigured.subscribe();
+    if is_member(&node.routing()) {
         return Ok(());
     }
     node.refresh.notify_one();
-    let heard = tokio::time::timeout(EPOCH_WAIT, table.wait_for(|table| is_member(table))).await;
+    let heard = tokio::time::timeout(EPOCH_WAIT, changes.wait_for(|()| is_member(&node.routing()))).await;
     if matches!(heard, Ok(Ok(_))) {
         return Ok(());
     }
@@ -197,7 +193,7 @@ pub(crate) async fn handle(
     let note = |error: &Error| node.refusals.note(peer, error);
     authorize(peer, &request).inspect_err(note)?;
     if let Some(user) = UserId::of(peer) {
-        let key = node.sessions.access_key();
+        let key = node.driver.sessions.access_key();
         if let StorageRequest::Present(shown) = &request {
             node.capabilities.present(key, user, shown).inspect_err(note)?;
             return Ok((StorageResponse::Presented, Bytes::new()));
@@ -210,7 +206,7 @@ pub(crate) async fn handle(
     // is for the lease: the session may have been evicted meanwhile, others may already rely on
     // that, and they must not see its requests acknowledged afterwards.
     match session {
-        Some(session) if answer.is_ok() && !node.sessions.admits(session) => Err(session_expired(session)),
+        Some(session) if answer.is_ok() && !node.driver.sessions.admits(session) => Err(session_expired(session)),
         _ => answer,
     }
 }
@@ -244,7 +240,7 @@ async fn answer(
     }
     if let Some(read) = Read::of(&request) {
         check_read(read.ask.blocks)?;
-        at.ask(node, deadline, |waiter| Input::of(request, from, waiter, payload))
+        node.ask_member(&at, deadline, |waiter| Input::of(request, from, waiter, payload))
             .await?;
         return finish_read(node, &at, read, deadline).await;
     }
@@ -260,10 +256,8 @@ async fn answer(
         _ => {}
     }
     let input = |waiter| Input::of(request, from, waiter, payload);
-    match at.ask(node, deadline, input).await? {
-        Answer::Response(response) => Ok((response, Bytes::new())),
-        Answer::Proceed => Err(RequestError::NoResponse.into()),
-    }
+    let answer = node.ask_member(&at, deadline, input).await?;
+    Ok((response(answer)?, Bytes::new()))
 }
 
 /// Answers requests to the node itself rather than to its member of a chain.
@@ -306,9 +300,8 @@ async fn finish_read(
     read: Read,
     deadline: Duration,
 ) -> Result<(StorageResponse, Bytes)> {
-    let fetched = blocking(usize::MAX, || read.fetch(&node.store))
-        .inspect_err(|error| node.note_damage(read.ask.chunk, FoundBy::Read, error))?;
-    chain.ask(node, deadline, fetched.confirmation()).await?;
+    let fetched = moved(usize::MAX, || node.driver.fetch(node, read))?;
+    node.ask_member(chain, deadline, fetched.confirmation()).await?;
     Ok(fetched.into_reply())
 }
 
@@ -349,11 +342,11 @@ fn list_chunks(
     Ok((StorageResponse::Chunks { chunks, end }, Bytes::new()))
 }
 
-fn status(node: &Node) -> StorageResponse {
+fn status(node: &Arc<Node>) -> StorageResponse {
     let usage = node.store.usage();
     StorageResponse::NodeStatus(NodeStatus {
         node: node.id,
-        lease: node.has_lease(node.lease.now_ms()),
+        lease: node.has_lease(),
         chunks: usage.chunks,
         total_bytes: usage.total_bytes,
         used_bytes: usage.used_bytes,

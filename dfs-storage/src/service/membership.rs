@@ -3,21 +3,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dfs_common::wire::Lane;
 use dfs_common::wire::audit::AuditRequest;
-use dfs_common::wire::meta::{
-    DamageCount, HEARD_WITHIN_MS, HEARTBEAT_MS, Heartbeat, HeartbeatAnswer, MetaRequest, MetaResponse, Signs,
-};
+use dfs_common::wire::meta::{DamageCount, HEARTBEAT_MS, MetaRequest, MetaResponse, Signs};
 use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{Incarnation, StorageId};
 use dfs_net::group::watch_routing;
-use dfs_replica::Reports;
 use tokio::time::Instant;
 
 use super::node::Node;
+use crate::driver::Observed;
 
 /// A heartbeat without an answer by then is too late to renew the lease; the next one tries another
 /// server.
@@ -41,7 +39,6 @@ const RETRY: Duration = Duration::from_millis(50);
 /// Sends heartbeats until the server stops.
 pub(crate) async fn heartbeats(node: Arc<Node>) {
     let under_way = Arc::new(AtomicUsize::new(0));
-    let answered = Arc::new(AtomicU64::new(node.lease.now_ms()));
     let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     loop {
@@ -54,25 +51,20 @@ pub(crate) async fn heartbeats(node: Arc<Node>) {
             continue;
         }
         under_way.fetch_add(1, Ordering::AcqRel);
-        let (node, under_way, answered) = (Arc::clone(&node), Arc::clone(&under_way), Arc::clone(&answered));
+        let (node, under_way) = (Arc::clone(&node), Arc::clone(&under_way));
         tokio::spawn(async move {
-            beat(&node, &answered).await;
+            beat(&node).await;
             under_way.fetch_sub(1, Ordering::AcqRel);
         });
     }
 }
 
-/// Sends one heartbeat and acts on the answer. `answered`: when the last heartbeat was sent that a
-/// leader answered or, if there was none, when this node began to send them.
-async fn beat(node: &Arc<Node>, answered: &AtomicU64) {
-    let sent_ms = node.lease.now_ms();
-    let unanswered_ms = sent_ms.saturating_sub(answered.load(Ordering::Acquire));
-    let request = MetaRequest::Heartbeat(heartbeat(node, sent_ms, unanswered_ms));
+/// Sends one heartbeat and passes the answer to the driver.
+async fn beat(node: &Arc<Node>) {
+    let (beat, heartbeat) = node.driver.heartbeat(node, observe(node));
+    let request = MetaRequest::Heartbeat(heartbeat);
     match node.network.meta(&request, HEARTBEAT_DEADLINE).await {
-        Ok(MetaResponse::Heartbeat(answer)) => {
-            answered.fetch_max(sent_ms, Ordering::AcqRel);
-            obey(node, answer, sent_ms, unanswered_ms);
-        }
+        Ok(MetaResponse::Heartbeat(answer)) => node.driver.obey(node, beat, answer),
         Ok(MetaResponse::Failed(error)) | Err(error) => {
             tracing::debug!(%error, "a heartbeat was not acknowledged");
         }
@@ -84,23 +76,11 @@ async fn beat(node: &Arc<Node>, answered: &AtomicU64) {
     }
 }
 
-/// Everything that the metadata group should know about this node now.
-fn heartbeat(node: &Node, sent_ms: u64, unanswered_ms: u64) -> Heartbeat {
-    let usage = node.store.usage();
-    let table = node.routing();
-    let chains: Vec<_> = node.chains.read().values().cloned().collect();
-    let resyncs = chains.iter().filter_map(|chain| chain.progress()).collect();
-    let mut reports = Reports::default();
-    for config in table.chains.values() {
-        if let Some(chain) = node.chain(config.id) {
-            chain.report(config, sent_ms, &mut reports);
-        }
-    }
+/// What this process knows about its machine and its neighbours.
+fn observe(node: &Node) -> Observed {
     let damage = node.damage.counts();
     let signs = Signs {
-        unanswered_ms: u32::try_from(unanswered_ms).unwrap_or(u32::MAX),
-        stands_aside: node.lease.is_aside(),
-        unheard: node.neighbours.lock().unheard(sent_ms),
+        unheard: node.neighbours.lock().unheard(node.clock.now_ms()),
         syncs: node.syncs.pace(),
         writes: node.writes.pace(),
         damage: DamageCount {
@@ -110,58 +90,12 @@ fn heartbeat(node: &Node, sent_ms: u64, unanswered_ms: u64) -> Heartbeat {
         short: node.store.shortage(),
         port_taken: node.network.is_port_taken(),
         panics: dfs_tasks::recent(),
+        ..Signs::default()
     };
-    Heartbeat {
-        sessions: node.sessions.mark(),
-        configured: node.network.configured(),
-        node: node.id,
-        incarnation: node.incarnation,
-        store: node.store.id(),
+    Observed {
         address: node.advertised,
-        routing: table.version,
-        total_bytes: usage.total_bytes,
-        used_bytes: usage.used_bytes,
-        fault: node.current_fault(),
-        resyncs,
-        settled: reports.settled,
-        rests: reports.rests,
-        retired: reports.retired,
+        configured: node.network.configured(),
         signs,
-    }
-}
-
-/// Does what the leader's answer to a heartbeat says, in this order.
-fn obey(node: &Arc<Node>, answer: HeartbeatAnswer, sent_ms: u64, unanswered_ms: u64) {
-    // The table comes before the lease: a node that was cut off for the length of a lease has been
-    // replaced, and must know that before it serves again. The answer contains the table whenever
-    // the heartbeat's version is out of date.
-    if let Some(table) = answer.routing {
-        node.learn(table);
-    }
-    *node.full.write() = answer.full;
-    // The sessions come before the lease too: a node that serves must know whom to refuse.
-    if let Some(list) = answer.sessions
-        && node.sessions.learn(list)
-    {
-        // The metadata group may be waiting for this node to confirm an eviction.
-        node.beat_now.notify_one();
-    }
-    for (chain, epoch) in answer.retire {
-        if let Some(chain) = node.chain(chain) {
-            chain.retire(epoch, node.lease.now_ms());
-        }
-    }
-    if answer.lease {
-        node.lease.renew(sent_ms);
-    } else if answer.stand_aside {
-        if node.lease.stand_aside(node.lease.now_ms()) {
-            tracing::warn!("asked to stand aside for a while; `dfs health` says why");
-            node.beat_now.notify_one();
-        }
-    } else if unanswered_ms > HEARD_WITHIN_MS {
-        // The leader grants no lease to a node that receives no answers. The next heartbeat shows
-        // that this node does.
-        node.beat_now.notify_one();
     }
 }
 
@@ -201,7 +135,7 @@ pub(crate) async fn neighbours(node: Arc<Node>) {
             .collect();
         node.neighbours
             .lock()
-            .ask(node.lease.now_ms(), &neighbours, HEARTBEAT_MS);
+            .ask(node.clock.now_ms(), &neighbours, HEARTBEAT_MS);
         under_way.retain(|asked, _| neighbours.get(&asked.0) == Some(&asked.1));
         for (other, process) in neighbours {
             let asking = Arc::clone(under_way.entry((other, process)).or_default());
@@ -217,7 +151,7 @@ pub(crate) async fn neighbours(node: Arc<Node>) {
                     .storage(&table, other, Lane::Control, &question, &[], QUESTION_DEADLINE)
                     .await;
                 if answer.is_ok() {
-                    node.neighbours.lock().answered(other, node.lease.now_ms());
+                    node.neighbours.lock().answered(other, node.clock.now_ms());
                 }
                 asking.fetch_sub(1, Ordering::AcqRel);
             });
@@ -240,7 +174,7 @@ async fn fetch_routing(node: &Arc<Node>, wait_ms: u32) -> Option<Instant> {
     };
     let request = MetaRequest::Routing { known, wait_ms };
     match node.network.meta(&request, deadline).await {
-        Ok(MetaResponse::Routing(Some(table))) => node.learn(table),
+        Ok(MetaResponse::Routing(Some(table))) => node.driver.learn(node, &Arc::new(table)),
         Ok(MetaResponse::Routing(None)) => {}
         Ok(_) | Err(_) => return Some(Instant::now() + RETRY),
     }

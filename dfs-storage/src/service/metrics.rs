@@ -24,14 +24,14 @@ pub(super) const fn class(request: &StorageRequest) -> ChainRequest {
 }
 
 pub(super) fn read(node: &Node, readings: &mut Readings) {
-    let now_ms = node.lease.now_ms();
+    let now_ms = node.clock.now_ms();
     let usage = node.store.usage();
     readings.set(Reading::StorageDiskBytes, usage.total_bytes as f64);
     readings.set(Reading::StorageDiskUsedBytes, usage.used_bytes as f64);
     readings.set(Reading::Chunks, usage.chunks as f64);
     readings.set(Reading::UnsyncedBytes, node.store.unsynced_bytes() as f64);
-    readings.set(Reading::HasLease, f64::from(u8::from(node.has_lease(now_ms))));
-    readings.set(Reading::HasFault, f64::from(u8::from(node.fault.lock().is_some())));
+    readings.set(Reading::HasLease, f64::from(u8::from(node.driver.has_lease(now_ms))));
+    readings.set(Reading::HasFault, f64::from(u8::from(node.driver.has_fault())));
 
     let table = node.routing();
     let states: Vec<_> = table
@@ -42,7 +42,7 @@ pub(super) fn read(node: &Node, readings: &mut Readings) {
     let serving = states.iter().filter(|&&state| state == MemberState::Serving);
     readings.set(Reading::MemberChains, states.len() as f64);
     readings.set(Reading::ServingChains, serving.count() as f64);
-    let chains: Vec<_> = node.chains.read().values().cloned().collect();
+    let chains = node.driver.chains();
     let resyncs = chains.iter().filter_map(|chain| chain.progress());
     let left_bytes = resyncs.map(|resync| resync.bytes_total.saturating_sub(resync.bytes_done));
     readings.set(Reading::ResyncLeftBytes, left_bytes.sum::<u64>() as f64);

@@ -5,8 +5,8 @@
 //! in flight is ever taken for granted.
 //!
 //! `node` has the state that all parts share. `server` opens the store and the endpoint, and
-//! `running` starts the background tasks. `handler` answers requests; `drive` feeds them to the
-//! members of chains and carries out what these decide.
+//! `running` starts the background tasks. `handler` checks requests and passes them to the driver,
+//! and `shell` does the driver's I/O.
 
 mod aside;
 mod aside_removal;
@@ -14,14 +14,11 @@ mod blocking;
 mod budget;
 mod capabilities;
 mod capacity;
-mod chain;
-mod configure;
+mod clock;
 mod damage;
 mod directory;
 mod directory_error;
-mod drive;
 mod handler;
-mod lease;
 mod membership;
 mod mender;
 mod metrics;
@@ -39,7 +36,7 @@ mod running;
 mod scrub;
 mod scrubber;
 mod server;
-mod sessions;
+mod shell;
 mod signs;
 mod start_error;
 mod starts;
@@ -48,6 +45,5 @@ mod syncer;
 mod tests;
 mod upkeep;
 
-pub use lease::Lease;
 pub use options::{Ended, StorageOptions};
 pub use server::StorageServer;

@@ -1,6 +1,5 @@
 //! The state that all parts of a storage server share.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,29 +7,40 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{DamageOutcome, FoundBy, StorageRequest, StorageResponse};
-use dfs_common::{
-    ChainId, ChunkId, Error, ErrorCode, Incarnation, MemberState, Result, RoutingTable, SessionId, StorageId,
-};
-use parking_lot::{Mutex, RwLock};
+use dfs_common::{ChunkId, Error, ErrorCode, Incarnation, MemberState, Result, RoutingTable, StorageId};
+use dfs_replica::{Answer, Input, WaiterId};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::aside::AsideSlot;
 use super::budget::Budget;
 use super::capabilities::Capabilities;
-use super::chain::Chain;
+use super::clock::Clock;
 use super::damage::DamageTable;
-use super::lease::Lease;
 use super::network::NodeNetwork;
 use super::refusals::Refusals;
+use super::request_error::RequestError;
 use super::scrub::Scrub;
-use super::sessions::Sessions;
 use super::signs::{Meter, Neighbours};
 use super::syncer::Syncer;
-use crate::member_store::Surroundings;
+use crate::driver::{self, Driver};
 use crate::store::{ChunkStore, RecoveryReport};
-use dfs_replica::within_ms;
+
+/// A task that waits for a member's answer.
+pub(crate) type Caller = oneshot::Sender<Result<Answer>>;
+
+pub(crate) type Chain = driver::Chain<Caller>;
+
+/// Makes the chain forget a caller that has timed out or was cancelled.
+struct Waiting<'a>(&'a Chain, WaiterId);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.abandon(self.1);
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Node {
@@ -41,17 +51,14 @@ pub(crate) struct Node {
     pub(crate) network: NodeNetwork,
     pub(crate) syncer: Syncer,
     pub(crate) runtime: Handle,
-    pub(crate) lease: Lease,
-    pub(crate) chains: RwLock<BTreeMap<ChainId, Arc<Chain>>>,
-    pub(crate) table: watch::Sender<Arc<RoutingTable>>,
+    pub(crate) clock: Clock,
+    pub(crate) driver: Driver<Caller>,
+    /// Changes with the routing table, and again when the chains have their new configurations.
+    pub(crate) reconfigured: watch::Sender<()>,
     /// Notified when a request names an epoch that this node does not know yet.
     pub(crate) refresh: Notify,
-    pub(crate) fault: Mutex<Option<String>>,
     /// Cancelled with the first fault.
     pub(crate) failed: CancellationToken,
-    /// Nodes that should get no more data, according to the metadata group.
-    pub(crate) full: RwLock<BTreeSet<StorageId>>,
-    pub(crate) sessions: Sessions,
     pub(crate) capabilities: Capabilities,
     pub(crate) refusals: Refusals,
     /// Measures how quick the disk is.
@@ -70,43 +77,41 @@ pub(crate) struct Node {
     /// Cancelled when an administrator wants the store reopened although it has a fault.
     pub(crate) trusted: CancellationToken,
     pub(crate) stopping: CancellationToken,
-    /// Locked while a routing table takes effect, so that tables are applied in order.
-    pub(crate) configuring: Mutex<()>,
 }
 
 impl Node {
     pub(crate) fn routing(&self) -> Arc<RoutingTable> {
-        self.table.borrow().clone()
+        self.driver.routing()
     }
 
-    pub(crate) fn has_lease(&self, now_ms: u64) -> bool {
-        self.lease.is_good_at(now_ms) && self.fault.lock().is_none()
-    }
-
-    pub(crate) fn chain(&self, id: ChainId) -> Option<Arc<Chain>> {
-        self.chains.read().get(&id).cloned()
-    }
-
-    /// Makes this node stop acknowledging for good. The next heartbeat reports the reason.
-    pub(crate) fn set_fault(&self, reason: &str) {
-        let mut fault = self.fault.lock();
-        if fault.is_none() {
-            tracing::error!(
-                reason,
-                "this node no longer acknowledges requests: check its disk, then restart it to rebuild from its peers"
-            );
-            *fault = Some(reason.to_owned());
-            self.beat_now.notify_one();
-            self.failed.cancel();
-        }
+    /// Whether the node may serve clients now.
+    pub(crate) fn has_lease(&self) -> bool {
+        self.driver.has_lease(self.clock.now_ms())
     }
 
     /// The node's fault, if it has one.
-    pub(crate) fn current_fault(&self) -> Option<String> {
-        if let Some(reason) = self.store.fault() {
-            self.set_fault(&reason);
+    pub(crate) fn current_fault(self: &Arc<Self>) -> Option<String> {
+        self.driver.current_fault(self)
+    }
+
+    /// Passes a request to this node's member of a chain and waits for its answer.
+    pub(crate) async fn ask_member<I: Into<Option<Input>>>(
+        self: &Arc<Self>,
+        chain: &Arc<Chain>,
+        deadline: Duration,
+        input: impl FnOnce(WaiterId) -> I,
+    ) -> Result<Answer> {
+        let (caller, answer) = oneshot::channel();
+        let _waiting = Waiting(chain, self.driver.ask(self, chain, caller, input)?);
+        match tokio::time::timeout(deadline, answer).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(_)) => Err(RequestError::Replaced(chain.id()).into()),
+            Err(_) => Err(RequestError::TimedOut {
+                chain: chain.id(),
+                deadline_ms: deadline.as_millis(),
+            }
+            .into()),
         }
-        self.fault.lock().clone()
     }
 
     /// Records a chunk whose stored bytes do not match their checksum, so that it is mended.
@@ -121,12 +126,7 @@ impl Node {
         }
     }
 
-    /// Sends a request to another member and waits as long as such a request may take.
-    pub(crate) async fn ask(&self, to: StorageId, request: &StorageRequest, payload: Bytes) -> Result<StorageResponse> {
-        let within = Duration::from_millis(within_ms(request));
-        self.ask_within(to, request, payload, within).await
-    }
-
+    /// Sends a request to another member.
     pub(crate) async fn ask_within(
         &self,
         to: StorageId,
@@ -172,19 +172,5 @@ impl Node {
                 .values()
                 .filter_map(|chain| chain.state_of(self.id))
                 .all(|state| state == MemberState::Serving)
-    }
-}
-
-impl Surroundings for Node {
-    fn admits(&self, session: SessionId) -> bool {
-        self.sessions.admits(session)
-    }
-
-    fn is_full(&self, member: StorageId) -> bool {
-        self.full.read().contains(&member)
-    }
-
-    fn may_copy(&self) -> bool {
-        self.budget.lock().may_copy(self.lease.now_ms())
     }
 }

@@ -302,13 +302,13 @@ impl Pass<'_> {
             },
         };
         if head == self.node.id {
-            let chain = self.node.chain(self.chain).ok_or(ErrorCode::NotInChain)?;
+            let chain = self.node.driver.chain(self.chain).ok_or(ErrorCode::NotInChain)?;
             let input = |waiter| Input::Mutate {
                 waiter,
                 request,
                 payload,
             };
-            return match chain.ask(self.node, DEADLINE, input).await? {
+            return match self.node.ask_member(&chain, DEADLINE, input).await? {
                 Answer::Response(StorageResponse::Mutated { .. }) => Ok(()),
                 Answer::Response(StorageResponse::Failed(error)) => Err(error),
                 answer => Err(unexpected(&answer)),

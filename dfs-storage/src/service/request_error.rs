@@ -6,8 +6,6 @@ use dfs_common::{ChainId, ChunkId, ErrorCode, NodeName, Reason, StorageId};
 pub(super) enum RequestError {
     #[error("{0} may not ask this of a storage node: its certificate is for another role")]
     OtherRole(NodeName),
-    #[error("storage-{node} is not in chain {chain}: refresh the routing table")]
-    NotInChain { node: StorageId, chain: ChainId },
     #[error("storage-{from} is not bringing a member of chain {chain} up to date")]
     NotPredecessor { from: StorageId, chain: ChainId },
     #[error("chunk {chunk} is not in chain {chain}, for which {from} asks")]
@@ -24,12 +22,8 @@ pub(super) enum RequestError {
     TooManyDataIds { data_ids: usize, limit: usize },
     #[error("a read of {blocks} blocks; the limit is {limit}")]
     TooManyBlocks { blocks: u32, limit: u32 },
-    #[error("the request is not for a chain")]
-    ForNoChain,
     #[error("the request is not for the node itself")]
     NotForNode,
-    #[error("the chain answered without a response")]
-    NoResponse,
     #[error("chain {0}: the request was dropped without an answer: retry")]
     Replaced(ChainId),
     #[error("chain {chain}: no answer within {deadline_ms} ms")]
@@ -40,13 +34,9 @@ impl Reason for RequestError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::OtherRole(_) | Self::OtherChain { .. } | Self::NotMember { .. } => ErrorCode::Unauthorized,
-            Self::NotInChain { .. } => ErrorCode::NotInChain,
             Self::NotPredecessor { .. } => ErrorCode::StaleEpoch,
             Self::Stopping(_) => ErrorCode::Unreachable,
-            Self::TooManyDataIds { .. } | Self::TooManyBlocks { .. } | Self::ForNoChain | Self::NotForNode => {
-                ErrorCode::BadMessage
-            }
-            Self::NoResponse => ErrorCode::Internal,
+            Self::TooManyDataIds { .. } | Self::TooManyBlocks { .. } | Self::NotForNode => ErrorCode::BadMessage,
             Self::Replaced(_) => ErrorCode::Overloaded,
             Self::TimedOut { .. } => ErrorCode::Timeout,
         }

@@ -1,36 +1,31 @@
 //! A running node: its shared state, its background tasks, and how they end.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use dfs_common::{Error, Result, RoutingTable, StorageId};
-use dfs_replica::Input;
+use dfs_common::{Error, Result, StorageId};
 use dfs_tasks::panic_if_requested;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::aside::AsideSlot;
 use super::capabilities::Capabilities;
+use super::clock::Clock;
 use super::damage::DamageTable;
 use super::directory::DataDirectory;
-use super::lease::Lease;
 use super::network::NodeNetwork;
 use super::node::Node;
 use super::opening::Opened;
 use super::refusals::Refusals;
 use super::scrub::Scrub;
-use super::sessions::Sessions;
 use super::signs::Meter;
 use super::start_error::StartError;
 use super::syncer::Syncer;
 use super::{aside_removal, membership, mender, scrubber, upkeep};
-
-/// How often chains check their waiting requests for timeouts.
-const TICK: Duration = Duration::from_millis(20);
+use crate::driver::{Driver, TICK_MS};
 
 /// How long a stopping node waits for the mutations in flight.
 const DRAIN: Duration = Duration::from_millis(1_500);
@@ -55,6 +50,8 @@ impl Running {
     ) -> Result<Self> {
         let syncs = Arc::<Meter>::default();
         let (syncer, sync_thread) = Syncer::start(opened.store.clone(), Arc::clone(&syncs))?;
+        let clock = Clock::new();
+        let driver = Driver::new(id, opened.incarnation, opened.store.clone(), clock.now_ms());
         let node = Arc::new(Node {
             id,
             incarnation: opened.incarnation,
@@ -63,13 +60,10 @@ impl Running {
             network,
             syncer,
             runtime: tokio::runtime::Handle::current(),
-            lease: Lease::new(),
-            chains: RwLock::new(BTreeMap::new()),
-            table: watch::Sender::new(Arc::new(RoutingTable::default())),
+            clock,
+            driver,
+            reconfigured: watch::Sender::new(()),
             refresh: Notify::new(),
-            fault: Mutex::new(None),
-            full: RwLock::default(),
-            sessions: Sessions::default(),
             capabilities: Capabilities::default(),
             refusals: Refusals::default(),
             syncs,
@@ -83,7 +77,6 @@ impl Running {
             trusted: CancellationToken::new(),
             failed: CancellationToken::new(),
             stopping: CancellationToken::new(),
-            configuring: Mutex::new(()),
         });
         node.note_recovery(&opened.report);
         let mut tasks = tokio::task::JoinSet::new();
@@ -111,8 +104,7 @@ impl Running {
     pub(super) async fn stop(mut self) -> Result<()> {
         let drained = async {
             loop {
-                let chains: Vec<_> = self.node.chains.read().values().cloned().collect();
-                if chains.iter().all(|chain| chain.is_idle()) {
+                if self.node.driver.chains().iter().all(|chain| chain.is_idle()) {
                     return;
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -121,7 +113,7 @@ impl Running {
         if tokio::time::timeout(DRAIN, drained).await.is_err() {
             tracing::warn!("stops with mutations in flight; their senders will retry");
         }
-        self.node.lease.revoke();
+        self.node.driver.lease.revoke();
         self.tasks.shutdown().await;
         let store = self.node.store.clone();
         let closed = tokio::task::spawn_blocking(move || store.close()).await;
@@ -136,17 +128,12 @@ impl Running {
 }
 
 async fn ticks(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(TICK);
+    let mut ticks = tokio::time::interval(Duration::from_millis(TICK_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         panic_if_requested("storage");
-        node.budget.lock().judge(node.lease.now_ms());
-        let chains: Vec<_> = node.chains.read().values().cloned().collect();
-        for chain in chains {
-            if chain.wants_tick() {
-                chain.drive(&node, Input::Tick);
-            }
-        }
+        node.budget.lock().judge(node.clock.now_ms());
+        node.driver.tick(&node);
     }
 }

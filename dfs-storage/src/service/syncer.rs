@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use dfs_common::{Error, ErrorCode, Reason, Result};
 
 use super::signs::Meter;
+use crate::driver::QueueFull;
 use crate::store::ChunkStore;
 
 /// A sync that takes this long is worth a line in the log.
@@ -53,10 +54,6 @@ impl Reason for NoThread {
         }
     }
 }
-
-/// Too many requests wait for the sync thread. The caller must sync the store itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct QueueFull;
 
 impl Syncer {
     pub(crate) fn start(store: ChunkStore, meter: Arc<Meter>) -> Result<(Self, JoinHandle<()>)> {

@@ -4,11 +4,13 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::StorageRequest;
-use dfs_common::{ChainId, Error, ErrorCode, StorageId};
-use dfs_replica::{EPOCH_WAIT_MS, Input, WaiterId, has_reached, target};
+use dfs_common::{Error, ErrorCode, StorageId};
+use dfs_replica::{Answer, EPOCH_WAIT_MS, Input, target};
+use dfs_storage::driver::response;
+use dfs_storage::reading::Read;
 
 use crate::client::REMEMBERED;
-use crate::event::Event;
+use crate::event::{Event, ProcessEvent};
 use crate::messages::{Call, For, Reply, Sent, Waiting, at_of, chunk_of_client};
 use crate::network::SimNetwork;
 use crate::schedule::Kind;
@@ -134,13 +136,13 @@ impl World {
             // "What is assumed".
             return;
         }
-        if !self.nodes[to].is_up() {
+        let Some(driver) = self.nodes[to].driver.clone() else {
             let error = Error::from(ErrorCode::Unreachable);
             if tries == 0 {
                 self.reply(to, call, from, Err(error));
             }
             return;
-        }
+        };
         if chunk_of_client(request).is_some_and(|chunk| self.forgotten.contains(&chunk)) {
             // Sessions are not simulated. In a real cluster, a client that had the file open is
             // evicted before the purge, and the storage nodes know it.
@@ -154,11 +156,7 @@ impl World {
             return;
         }
         let Some((chain, epoch)) = target(request) else { return };
-        let ready = self.nodes[to]
-            .chains
-            .get(&chain)
-            .is_some_and(|part| has_reached(part.member.epoch(), epoch));
-        if !ready && u64::from(tries) * 25 < EPOCH_WAIT_MS {
+        if driver.chain_at(chain, epoch).is_none() && u64::from(tries) * 25 < EPOCH_WAIT_MS {
             self.fetch_table(to);
             self.after(
                 25,
@@ -172,42 +170,55 @@ impl World {
             );
             return;
         }
-        if !self.nodes[to].chains.contains_key(&chain) {
-            let error = Error::from(ErrorCode::NotInChain);
-            return self.reply(to, call, from, Err(error));
-        }
         let (mut request, payload) = (request.clone(), sent.payload.clone());
-        let waiting = if matches!(request, StorageRequest::Read { .. }) {
-            Waiting::Admitted {
-                call,
-                from,
-                request: sent,
-            }
-        } else {
-            Waiting::Answer {
-                call,
-                from,
-                request: sent,
-            }
-        };
         if let StorageRequest::Inventory { limit, .. } = &mut request {
             *limit = INVENTORY_CHUNKS;
         }
-        let Some(waiter) = self.waiter(to, chain, waiting) else {
-            return;
+        let waiting = Waiting {
+            call,
+            from,
+            sent,
+            fetched: None,
         };
-        let sender = StorageId(from as u32 + 1);
-        if let Some(input) = Input::of(request, sender, waiter, payload) {
-            self.feed(to, chain, input);
+        let input = |waiter| Input::of(request, StorageId(from as u32 + 1), waiter, payload);
+        let asked = self.in_driver(to, |driver, seams| {
+            driver.ask(seams, &driver.chain_after_wait(chain)?, waiting, input)
+        });
+        if let Some(Err(error)) = asked {
+            self.reply(to, call, from, Err(error));
         }
     }
 
-    pub(crate) fn waiter(&mut self, node: usize, chain: ChainId, waiting: Waiting) -> Option<WaiterId> {
-        let member = self.nodes[node].chains.get_mut(&chain)?;
-        let waiter = WaiterId(member.next_waiter);
-        member.next_waiter += 1;
-        member.waiting.insert(waiter, waiting);
-        Some(waiter)
+    /// Sends a member's answer to the caller or, if it admits a read, has the blocks fetched.
+    pub(crate) fn member_answered(&mut self, at: usize, waiting: Waiting, answer: Result<Answer, Error>) {
+        if answer.is_ok() && waiting.fetched.is_none() && Read::of(&waiting.sent.request).is_some() {
+            let delay = self.random.below(4);
+            return self.after_in_process(at, delay, ProcessEvent::Fetch(Box::new(waiting)));
+        }
+        if answer.is_ok() {
+            self.watch_answer(at, &waiting.sent.request);
+        }
+        let reply = answer.and_then(|answer| match waiting.fetched {
+            Some(fetched) => Ok(fetched.into_reply()),
+            None => Ok((response(answer)?, Bytes::new())),
+        });
+        self.reply(at, waiting.call, waiting.from, reply);
+    }
+
+    /// Fetches the blocks of an admitted read, and asks the member to confirm them.
+    pub(crate) fn fetch(&mut self, at: usize, waiting: Waiting) {
+        let (call, from, request) = (waiting.call, waiting.from, &waiting.sent.request);
+        let Some((read, (chain, _))) = Read::of(request).zip(target(request)) else {
+            return;
+        };
+        let asked = self.in_chain(at, chain, |driver, seams, chain| {
+            let fetched = driver.fetch(seams, read)?;
+            let (confirmation, fetched) = (fetched.confirmation(), Some(fetched));
+            driver.ask(seams, chain, Waiting { fetched, ..waiting }, confirmation)
+        });
+        if let Some(Err(error)) = asked {
+            self.reply(at, call, from, Err(error));
+        }
     }
 
     pub(crate) fn answered(&mut self, call: u64, result: Result<Reply, Error>) {
@@ -225,10 +236,12 @@ impl World {
                 }
                 match what {
                     For::Member(then) => {
-                        let input = then.input(result.map(|(response, _)| response));
-                        self.feed(node, chain, input);
+                        let answer = result.map(|(response, _)| response);
+                        self.in_chain(node, chain, |driver, seams, chain| {
+                            driver.message_answered(seams, chain, then, answer);
+                        });
                     }
-                    For::Copy(copy) => self.part_answered(copy, result),
+                    For::Copy(copy) => self.part_answered(node, chain, copy, result),
                 }
             }
         }

@@ -1,13 +1,14 @@
 //! Events, each of which happens at one moment of virtual time.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use dfs_common::{ChainId, Epoch, Error, RoutingTable, StorageId};
-use dfs_replica::{StoreWork, WaiterId};
+use dfs_common::wire::meta::{Heartbeat, HeartbeatAnswer};
+use dfs_common::{ChainId, Error, RoutingTable};
+use dfs_replica::StoreWork;
+use dfs_storage::driver::{Beat, ChunkCopy, Listing, ResyncReport};
 
-use crate::messages::{Reply, Sent};
+use crate::messages::{Reply, Sent, Waiting};
 use crate::schedule::Fault;
 
 #[derive(Debug)]
@@ -34,16 +35,8 @@ pub(crate) enum Event {
     BeatHeard {
         node: usize,
         incarnation: u64,
-        heartbeat: Box<dfs_common::wire::meta::Heartbeat>,
-        sent_ms: u64,
-    },
-    /// A member has brought another one up to date, and reports it until the group has decided.
-    Resynced {
-        node: usize,
-        incarnation: u64,
-        chain: ChainId,
-        to: StorageId,
-        epoch: Epoch,
+        heartbeat: Box<Heartbeat>,
+        beat: Beat,
     },
     Died {
         node: usize,
@@ -101,31 +94,30 @@ pub(crate) enum ProcessEvent {
         chain: ChainId,
         work: Box<StoreWork>,
     },
-    CopyOn {
-        copy: u64,
+    /// A copy begins.
+    Copy {
+        chain: ChainId,
+        copy: Box<ChunkCopy>,
+    },
+    List {
+        chain: ChainId,
+        listing: Listing,
+    },
+    /// A member has brought another one up to date, and reports it until the group has decided.
+    Report {
+        chain: ChainId,
+        report: ResyncReport,
+    },
+    /// The node deletes the chunks of a chain that it has left.
+    Forget {
+        chain: ChainId,
     },
     /// The store is read for a request that its member has admitted.
-    ReadNow {
-        chain: ChainId,
-        waiter: WaiterId,
-        request: Rc<Sent>,
-    },
+    Fetch(Box<Waiting>),
     Beat,
-    BeatAnswered(BeatAnswer),
+    UrgentBeat,
+    BeatAnswered(Beat, Box<HeartbeatAnswer>),
     Table(Arc<RoutingTable>),
-}
-
-/// The leader's answer to a heartbeat.
-#[derive(Debug)]
-pub(crate) struct BeatAnswer {
-    /// Whether the node's lease is renewed.
-    pub(crate) lease: bool,
-    pub(crate) full: BTreeSet<StorageId>,
-    pub(crate) retire: Vec<(ChainId, Epoch)>,
-    /// The routing table, if it is newer than the node's.
-    pub(crate) table: Option<Arc<RoutingTable>>,
-    /// When the node sent the heartbeat, by its own clock.
-    pub(crate) sent_ms: u64,
 }
 
 /// The end of a fault, or what follows from it.

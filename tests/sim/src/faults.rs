@@ -312,10 +312,7 @@ impl World {
                 down_ms,
             } => {
                 if self.lives(node, incarnation)
-                    && self.nodes[node]
-                        .store
-                        .as_ref()
-                        .is_some_and(|store| store.fault().is_some())
+                    && self.nodes[node].store().is_some_and(|store| store.fault().is_some())
                 {
                     self.kill(node, down_ms);
                 }
@@ -327,7 +324,7 @@ impl World {
     /// decides what to do with the store.
     pub(crate) fn look_after(&mut self) {
         for at in 0..NODES {
-            if self.nodes[at].is_up() && self.nodes[at].fault.is_some() {
+            if self.nodes[at].is_up() && self.nodes[at].has_failed {
                 self.kill(at, 100);
             }
         }
@@ -367,7 +364,7 @@ impl World {
             node.disk.limit(u64::MAX);
             node.disk.heal();
             node.disk.spoil(Mishap::LostWrite, u64::MAX);
-            let broken = node.fault.is_some() || node.store.as_ref().is_some_and(|store| store.fault().is_some());
+            let broken = node.has_failed || node.store().is_some_and(|store| store.fault().is_some());
             if broken {
                 self.kill(at, 100);
             } else if !node.is_up() {

@@ -1,15 +1,14 @@
 //! The leader of the metadata group: it receives heartbeats and reports, and proposes what follows
 //! from them.
 
-use std::collections::BTreeSet;
-
 use dfs_chain::complete_reports;
-use dfs_common::wire::meta::Heartbeat;
-use dfs_common::{ChainId, Epoch, StorageId};
+use dfs_common::wire::meta::{Heartbeat, HeartbeatAnswer, LiveSessions};
+use dfs_common::{ChainId, RoutingTable};
 use dfs_meta::service::{Moment, Quorum};
 use dfs_namespace::command::{ClusterEvent, CommandKind};
+use dfs_storage::driver::{Beat, Driver, ResyncReport};
 
-use crate::event::{BeatAnswer, Event, ProcessEvent};
+use crate::event::{Event, ProcessEvent};
 use crate::group::{Asker, PROPOSE_DEADLINE_MS};
 use crate::network::GROUP;
 use crate::node::incarnation_of;
@@ -38,7 +37,7 @@ impl World {
         }
     }
 
-    pub(crate) fn beat_heard(&mut self, node: usize, incarnation: u64, heartbeat: &Heartbeat, sent_ms: u64) {
+    pub(crate) fn beat_heard(&mut self, node: usize, incarnation: u64, heartbeat: &Heartbeat, beat: Beat) {
         let Some(leader) = self.group.leader else { return };
         if self.group.deaf_until_ms > self.now {
             // The heartbeat waits in the leader's socket.
@@ -50,62 +49,55 @@ impl World {
                     node,
                     incarnation,
                     heartbeat,
-                    sent_ms,
+                    beat,
                 },
             );
         }
         let routing = self.group.servers[leader].state.routing();
         let now = Moment::from_ms(self.now);
         let lease = self.group.leases.heartbeat(now, heartbeat, Quorum::Confirms, &routing);
-        let full: BTreeSet<StorageId> = self.group.leases.full();
+        let full = self.group.leases.full();
         self.group.moves.heard(heartbeat);
         let retire = self.group.moves.retire(heartbeat.node);
         self.group.reports.extend(complete_reports(&routing, heartbeat));
-        let table = (heartbeat.routing < routing.version).then_some(routing);
+        let table = (heartbeat.routing < routing.version).then(|| RoutingTable::clone(&routing));
         if !self.lost(GROUP, node) {
             let delay = self.delay_ms();
-            let answer = BeatAnswer {
+            // Sessions are not simulated: the empty list admits every one.
+            let sessions = LiveSessions::default();
+            let answer = HeartbeatAnswer {
                 lease,
-                full,
+                stand_aside: self.group.leases.aside(heartbeat.node).is_some(),
+                routing: table,
                 retire,
-                table,
-                sent_ms,
+                full,
+                sessions: (heartbeat.sessions != sessions.mark()).then_some(sessions),
             };
             // The process that sent the heartbeat may have ended since.
             let event = Event::Process {
                 node,
                 incarnation,
-                event: ProcessEvent::BeatAnswered(answer),
+                event: ProcessEvent::BeatAnswered(beat, Box::new(answer)),
             };
             self.after(delay, event);
         }
     }
 
-    pub(crate) fn report_resynced(&mut self, node: usize, chain: ChainId, to: StorageId, epoch: Epoch) {
-        let current = self.nodes[node]
-            .chains
-            .get(&chain)
-            .is_some_and(|part| part.member.epoch() == epoch);
-        if !current {
+    pub(crate) fn report_resynced(&mut self, node: usize, chain: ChainId, report: ResyncReport) {
+        let due = self.in_chain(node, chain, |_, seams, chain| {
+            Driver::is_report_due(seams, chain, report)
+        });
+        if due != Some(true) {
             return;
         }
+        let ResyncReport { to, epoch, every_ms } = report;
         if self.group.leader.is_some() && self.group.deaf_until_ms <= self.now && !self.lost(node, GROUP) {
             let event = ClusterEvent::Resynced { chain, epoch, node: to };
             if !self.group.reports.contains(&event) {
                 self.group.reports.push(event);
             }
         }
-        let incarnation = self.nodes[node].incarnation;
-        self.after(
-            200,
-            Event::Resynced {
-                node,
-                incarnation,
-                chain,
-                to,
-                epoch,
-            },
-        );
+        self.after_in_process(node, every_ms, ProcessEvent::Report { chain, report });
     }
 
     /// Handles the message by which the kernel of a dead process informs the leader.

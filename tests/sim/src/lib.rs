@@ -1,7 +1,9 @@
 //! The simulator runs whole clusters in virtual time, each from one seed.
 //!
-//! The code that makes decisions is real: replica cores, the block log over a simulated disk, chain
-//! transitions, leases on both sides, the metadata state machine, and clients' retry decisions.
+//! The code that makes decisions is real: the driver of storage nodes, replica cores, the block log
+//! over a simulated disk, chain transitions, leases on both sides, the metadata state machine, and
+//! clients' retry decisions.
+//!
 //! Time, network, disks and the order of events are drawn from the seed. So a seed is a complete
 //! bug report: the same seed gives the same trace, event by event.
 //!
@@ -45,8 +47,9 @@ mod process;
 mod random;
 mod run;
 pub mod schedule;
-mod shell;
+mod seams;
 pub mod shrink;
+mod store_work;
 mod stories;
 mod trace;
 mod watch;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{ChainId, ChunkId, SessionId, StorageId};
 use dfs_replica::Then;
+use dfs_storage::driver::ChunkCopy;
 use dfs_storage::reading::Fetched;
 
 /// A request in flight.
@@ -40,10 +41,10 @@ pub(crate) const fn is_clients(request: &StorageRequest) -> bool {
 }
 
 /// What the answer to a node's request is for.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) enum For {
     Member(Then),
-    Copy(u64),
+    Copy(Box<ChunkCopy>),
 }
 
 #[derive(Debug)]
@@ -69,25 +70,14 @@ impl Call {
     }
 }
 
-/// What the answer of a replica core is for.
+/// A request that waits for the answer of a member.
 #[derive(Debug)]
-pub(crate) enum Waiting {
-    Answer {
-        call: u64,
-        from: usize,
-        request: Rc<Sent>,
-    },
-    Admitted {
-        call: u64,
-        from: usize,
-        request: Rc<Sent>,
-    },
-    Read {
-        call: u64,
-        from: usize,
-        request: Rc<Sent>,
-        data: Fetched,
-    },
+pub(crate) struct Waiting {
+    pub(crate) call: u64,
+    pub(crate) from: usize,
+    pub(crate) sent: Rc<Sent>,
+    /// The blocks of a read that the member has admitted, and now has to confirm.
+    pub(crate) fetched: Option<Fetched>,
 }
 
 pub(crate) const fn at_of(node: StorageId) -> usize {

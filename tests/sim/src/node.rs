@@ -1,55 +1,31 @@
-//! A simulated storage node and its members of chains.
+//! A simulated storage node: a disk, a clock, and the driver of its present process.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
-use dfs_common::{ChainId, ChunkId, Epoch, Incarnation, RoutingTable, SessionId, StorageId};
+use dfs_common::{ChainId, ChunkId, Incarnation, StorageId};
 use dfs_disk::SimDisk;
-use dfs_replica::{Member, Ticket, WaiterId};
-use dfs_storage::Lease;
-use dfs_storage::copying::Copying;
-use dfs_storage::member_store::Surroundings;
+use dfs_storage::driver::{Chain, Driver};
 use dfs_storage::store::ChunkStore;
 
 use crate::messages::Waiting;
 use crate::schedule::Kind;
 
-/// A node's member of one chain, and its callers.
-pub(crate) struct Part {
-    pub(crate) member: Member,
-    pub(crate) next_waiter: u64,
-    pub(crate) waiting: BTreeMap<WaiterId, Waiting>,
-}
-
-/// A chunk that is being copied to a syncing member.
-#[derive(Debug)]
-pub(crate) struct Copy {
-    pub(crate) node: usize,
-    pub(crate) incarnation: u64,
-    pub(crate) chain: ChainId,
-    pub(crate) ticket: Ticket,
-    pub(crate) to: StorageId,
-    pub(crate) epoch: Epoch,
-    pub(crate) chunk: ChunkId,
-    pub(crate) copying: Option<Copying>,
-}
-
 /// A storage node: one disk, and at most one process at a time.
 pub(crate) struct Node {
     pub(crate) id: StorageId,
     pub(crate) disk: SimDisk,
-    pub(crate) store: Option<ChunkStore>,
+    /// `None` while the node is down.
+    pub(crate) driver: Option<Rc<Driver<Waiting>>>,
     pub(crate) incarnation: u64,
     pub(crate) paused_until_ms: u64,
     pub(crate) slow: (u64, u64),
     /// Its monotonic clock: the world's time and its own time at the last change, and its speed in
     /// thousandths.
     pub(crate) clock: (u64, u64, u64),
-    pub(crate) lease: Lease,
-    pub(crate) fault: Option<String>,
-    pub(crate) chains: BTreeMap<ChainId, Part>,
-    pub(crate) table: Arc<RoutingTable>,
-    pub(crate) full: BTreeSet<StorageId>,
+    /// Its present process has noticed a fault or, while it is down, its last one had.
+    pub(crate) has_failed: bool,
     pub(crate) rotten: BTreeSet<ChunkId>,
     pub(crate) fetching: bool,
     /// Chains whose unsynced data was lost in a power cut, with the incarnation that had it in
@@ -74,16 +50,12 @@ impl Node {
         Self {
             id: StorageId(at as u32 + 1),
             disk: SimDisk::new(),
-            store: None,
+            driver: None,
             incarnation: 0,
             paused_until_ms: 0,
             slow: (0, 0),
             clock: (0, 77 * (at as u64 + 1), 1_000),
-            lease: Lease::new(),
-            fault: None,
-            chains: BTreeMap::new(),
-            table: Arc::default(),
-            full: BTreeSet::new(),
+            has_failed: false,
             rotten: BTreeSet::new(),
             fetching: false,
             lossy: BTreeMap::new(),
@@ -103,21 +75,14 @@ impl Node {
     }
 
     pub(crate) const fn is_up(&self) -> bool {
-        self.store.is_some()
-    }
-}
-
-impl Surroundings for Node {
-    /// Sessions are not simulated.
-    fn admits(&self, _: SessionId) -> bool {
-        true
+        self.driver.is_some()
     }
 
-    fn is_full(&self, member: StorageId) -> bool {
-        self.full.contains(&member)
+    pub(crate) fn store(&self) -> Option<&ChunkStore> {
+        self.driver.as_deref().map(Driver::store)
     }
 
-    fn may_copy(&self) -> bool {
-        true
+    pub(crate) fn chain(&self, id: ChainId) -> Option<Arc<Chain<Waiting>>> {
+        self.driver.as_ref()?.chain(id)
     }
 }

@@ -1,17 +1,20 @@
 //! Starts and stops the processes of storage nodes on their disks.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use dfs_common::{ChunkId, StorageId, StoreId};
 use dfs_disk::sim::Image;
 use dfs_disk::{Disk as _, SimDisk};
-use dfs_storage::Lease;
 use dfs_storage::condemned::chains_that_need;
+use dfs_storage::driver::Driver;
 use dfs_storage::store::{ChunkStore, StoreError, StoreOptions};
 
-use crate::event::{Event, ProcessEvent};
+use crate::event::{Event, ProcessEvent, Undo};
 use crate::group::CLUSTER;
+use crate::node::incarnation_of;
+use crate::schedule::{Kind, NODES};
 use crate::world::World;
 
 /// Small, so that logs roll over, checkpoint and compact within seconds.
@@ -21,6 +24,9 @@ const CHECKPOINT_BYTES: u64 = 192 << 10;
 
 /// Pause before a node that ran out of a resource at its start tries again.
 const OPEN_AGAIN_MS: u64 = 100;
+
+/// A process that restarts itself is up again after about twice this time.
+const STARTS_ANEW_MS: u64 = 50;
 
 /// How often a node with a condemned store asks whether others have its data.
 const ASK_MS: u64 = 200;
@@ -67,13 +73,10 @@ impl World {
             }
         };
         let node = &mut self.nodes[at];
-        node.store = Some(store);
+        let process = incarnation_of(at, node.incarnation);
+        node.driver = Some(Rc::new(Driver::new(node.id, process, store, node.clock_ms(now))));
         node.rotten = rotten;
-        node.lease = Lease::new();
-        node.fault = None;
-        node.chains.clear();
-        node.table = Arc::default();
-        node.full.clear();
+        node.has_failed = false;
         node.fetching = false;
         node.paused_until_ms = now;
         let incarnation = node.incarnation;
@@ -115,20 +118,45 @@ impl World {
         }
     }
 
+    /// The node's driver has noticed its first fault.
+    pub(crate) fn failed(&mut self, at: usize, reason: &str) {
+        self.nodes[at].has_failed = true;
+        self.note(at, "fault", 0, 0);
+        if self.trace.in_words() {
+            self.trace.say(format!("             storage-{}: {reason}", at + 1));
+        }
+        let store = self.nodes[at].store();
+        let stopped = store.is_some_and(|store| store.fault().is_some() && store.condemned().is_none());
+        if stopped {
+            // The node ran out of a resource and restarts itself, as in the service.
+            let undo = Undo::Replace {
+                node: at,
+                incarnation: self.nodes[at].incarnation,
+                down_ms: STARTS_ANEW_MS,
+            };
+            return self.after(STARTS_ANEW_MS, Event::Undo(undo));
+        }
+        let mut others = (0..NODES).filter(|&other| other != at);
+        if self.nodes[at].sync_fails && others.any(|other| self.is_condemned(other)) {
+            self.fired(Kind::CondemnedInARow);
+        }
+        // This also catches the core's own check that serving members share one history.
+        if self.schedule.character.victim != Some(at) && !self.nodes[at].sync_fails {
+            self.fail("I5", format!("storage-{} gave up: {reason}", at + 1));
+        }
+    }
+
     /// Whether the node's store has failed, in this process or in an earlier one.
     pub(crate) fn is_condemned(&self, at: usize) -> bool {
         let node = &self.nodes[at];
-        node.fault.is_some() || node.waits > 0
+        node.has_failed || node.waits > 0
     }
 
     /// Ends the node's process, which loses everything in memory.
     pub(crate) fn stop(&mut self, at: usize) {
         let node = &mut self.nodes[at];
-        node.store = None;
-        node.chains.clear();
-        node.lease.revoke();
+        node.driver = None;
         let incarnation = node.incarnation;
-        self.copies.retain(|_, copy| copy.node != at);
         self.note(at, "stop", incarnation, 0);
     }
 }

@@ -2,7 +2,7 @@
 //! participant that it is for.
 
 use dfs_common::{Error, ErrorCode, MemberState};
-use dfs_replica::Input;
+use dfs_storage::driver::TICK_MS;
 
 use crate::event::{Event, ProcessEvent};
 use crate::outcome::{Outcome, Violation};
@@ -12,9 +12,6 @@ use crate::world::{START_MS, World};
 
 /// After the last fault, the cluster must recover within this time.
 const CALM_MS: u64 = 90_000;
-
-/// As in the service.
-const TICK_MS: u64 = 20;
 
 /// How often stores compact and check themselves.
 const UPKEEP_MS: u64 = 700;
@@ -97,19 +94,8 @@ impl World {
                 node,
                 incarnation,
                 heartbeat,
-                sent_ms,
-            } => self.beat_heard(node, incarnation, &heartbeat, sent_ms),
-            Event::Resynced {
-                node,
-                incarnation,
-                chain,
-                to,
-                epoch,
-            } => {
-                if self.lives(node, incarnation) {
-                    self.report_resynced(node, chain, to, epoch);
-                }
-            }
+                beat,
+            } => self.beat_heard(node, incarnation, &heartbeat, beat),
             Event::Died { node, incarnation } => self.died(node, incarnation),
             Event::Ticks => self.tick_members(),
             Event::Upkeep => self.maintain_stores(),
@@ -142,31 +128,34 @@ impl World {
 
     fn handle_in_process(&mut self, node: usize, event: ProcessEvent) {
         match event {
-            ProcessEvent::Execute { chain, work } => self.execute(node, chain, *work),
-            ProcessEvent::CopyOn { copy } => self.copy_on(copy),
-            ProcessEvent::ReadNow { chain, waiter, request } => self.read_now(node, chain, waiter, request),
+            ProcessEvent::Execute { chain, work } => {
+                if let Some(input) = self.execute(node, chain, *work) {
+                    self.in_chain(node, chain, |driver, seams, chain| driver.drive(seams, chain, input));
+                }
+            }
+            ProcessEvent::Copy { chain, copy } => self.copy_on(node, chain, copy),
+            ProcessEvent::List { chain, listing } => {
+                self.in_chain(node, chain, |driver, seams, chain| driver.list(seams, chain, &listing));
+            }
+            ProcessEvent::Report { chain, report } => self.report_resynced(node, chain, report),
+            ProcessEvent::Forget { chain } => {
+                self.in_driver(node, |driver, seams| driver.forget(seams, chain));
+            }
+            ProcessEvent::Fetch(waiting) => self.fetch(node, *waiting),
             ProcessEvent::Beat => self.beat(node),
-            ProcessEvent::BeatAnswered(answer) => self.beat_answered(node, answer),
+            ProcessEvent::UrgentBeat => self.send_beat(node),
+            ProcessEvent::BeatAnswered(beat, answer) => self.beat_answered(node, beat, *answer),
             ProcessEvent::Table(table) => {
                 self.nodes[node].fetching = false;
-                self.learn(node, &table);
+                self.in_driver(node, |driver, seams| driver.learn(seams, &table));
             }
         }
     }
 
     fn tick_members(&mut self) {
         for node in 0..NODES {
-            if !self.nodes[node].is_up() || self.nodes[node].paused_until_ms > self.now {
-                continue;
-            }
-            let chains: Vec<_> = self.nodes[node]
-                .chains
-                .iter()
-                .filter(|(_, part)| part.member.wants_tick())
-                .map(|(&id, _)| id)
-                .collect();
-            for chain in chains {
-                self.feed(node, chain, Input::Tick);
+            if self.nodes[node].paused_until_ms <= self.now {
+                self.in_driver(node, |driver, seams| driver.tick(seams));
             }
         }
         self.after(TICK_MS, Event::Ticks);
@@ -174,7 +163,7 @@ impl World {
 
     fn maintain_stores(&mut self) {
         for node in &self.nodes {
-            if let Some(store) = &node.store
+            if let Some(store) = node.store()
                 && node.paused_until_ms <= self.now
             {
                 // An error shows in the store's `fault`, which heartbeats report.
@@ -213,9 +202,8 @@ impl World {
             for node in &self.nodes {
                 // A process that the group does not know yet has no chains.
                 if node
-                    .chains
-                    .get(&chain.id)
-                    .is_none_or(|part| part.member.epoch() != chain.epoch || !part.member.is_idle())
+                    .chain(chain.id)
+                    .is_none_or(|member| member.epoch() != chain.epoch || !member.is_idle())
                 {
                     return Some(format!(
                         "storage-{} has something pending in chain {}",

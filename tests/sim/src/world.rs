@@ -1,9 +1,9 @@
 //! The world of one seed: virtual time, one queue of events, and the state of all participants.
 //!
-//! What happens in it is in files by subject, which depend on this one: `process`, `shell`,
-//! `copying`, `beats` and `delivery` for storage nodes, `decisions` and `leader` for the metadata
-//! group, `clients`, `answers` and `names` for mounts, `faults`, and the checks in `invariants`.
-//! `run` calls them.
+//! What happens in it is in files by subject, which depend on this one: `process`, `seams`,
+//! `store_work`, `copying`, `beats` and `delivery` for storage nodes, `decisions` and `leader` for
+//! the metadata group, `clients`, `answers` and `names` for mounts, `faults`, and the checks in
+//! `invariants`. `run` calls them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::group::Group;
 use crate::messages::Call;
 use crate::namer::Namer;
 use crate::network::SimNetwork;
-use crate::node::{Copy, Node};
+use crate::node::Node;
 use crate::outcome::Violation;
 use crate::random::Random;
 use crate::schedule::{CHUNKS, CLIENTS, DOOMED, Kind, NAMERS, NODES, Schedule};
@@ -39,7 +39,6 @@ pub(crate) struct World {
     pub(crate) namers: Vec<Namer>,
     pub(crate) network: SimNetwork,
     pub(crate) calls: BTreeMap<u64, Call>,
-    pub(crate) copies: BTreeMap<u64, Copy>,
     next_id: u64,
     pub(crate) calm: bool,
     pub(crate) fired: BTreeMap<Kind, u64>,
@@ -74,7 +73,6 @@ impl World {
             namers: (0..NAMERS).map(Namer::new).collect(),
             network: SimNetwork::default(),
             calls: BTreeMap::new(),
-            copies: BTreeMap::new(),
             next_id: 1,
             calm: false,
             fired: BTreeMap::new(),

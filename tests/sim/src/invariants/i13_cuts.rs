@@ -21,7 +21,7 @@ impl World {
         (before, version): (ChunkVersion, ChunkVersion),
         origin: Origin,
     ) {
-        let Some(store) = &self.nodes[at].store else { return };
+        let Some(store) = self.nodes[at].store() else { return };
         let says = store.cut(chunk);
         if let Err(detail) = self.watch.cut(chunk, (before, version), origin, says) {
             self.fail("I13", format!("storage-{}: {detail}", at + 1));

@@ -11,7 +11,7 @@ impl World {
     pub(crate) fn judge_once(&mut self) {
         let mut wrong = Vec::new();
         for node in &self.nodes {
-            let Some(store) = &node.store else { continue };
+            let Some(store) = node.store() else { continue };
             for chunk in 0..crate::schedule::CHUNKS {
                 let id: ChunkId = crate::chunks::chunk_id(chunk);
                 let all = store.memory(id).requests;

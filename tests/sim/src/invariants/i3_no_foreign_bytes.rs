@@ -47,7 +47,7 @@ impl World {
     /// Checks that no node has data again in a chunk whose tombstone was forgotten.
     pub(crate) fn judge_forgotten(&mut self) {
         let back = self.nodes.iter().enumerate().find_map(|(at, node)| {
-            let store = node.store.as_ref()?;
+            let store = node.store()?;
             let is_back = |chunk: &&ChunkId| !store.version(**chunk).is_none() && !store.is_removed(**chunk);
             Some((at, *self.forgotten.iter().find(is_back)?))
         });

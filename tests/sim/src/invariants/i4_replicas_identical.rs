@@ -20,7 +20,7 @@ impl World {
             let mut first: Option<(u32, Vec<_>)> = None;
             for member in chain.serving() {
                 let at = member.0 as usize - 1;
-                let Some(store) = &self.nodes[at].store else { continue };
+                let Some(store) = self.nodes[at].store() else { continue };
                 let spoiled = self.schedule.character.victim == Some(at);
                 let mut all = Vec::new();
                 // The tombstone of a removed file means the same as no chunk at all, and members

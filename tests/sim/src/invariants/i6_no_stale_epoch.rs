@@ -19,7 +19,7 @@ impl World {
         self.watch.answers += 1;
         self.watch_word(at);
         let Some((chain, epoch)) = target(request) else { return };
-        let own = self.nodes[at].chains.get(&chain).map(|part| part.member.epoch());
+        let own = self.nodes[at].chain(chain).map(|member| member.epoch());
         let mine = own.is_some_and(|own| own == epoch || matches!(request, StorageRequest::Mutate(_)) && own > epoch);
         if !mine {
             self.fail(

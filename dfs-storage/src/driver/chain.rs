@@ -7,22 +7,22 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use dfs_common::wire::meta::ResyncProgress;
-use dfs_common::{ChainId, ChainInfo, ChunkId, Epoch, Result, StorageId};
+use dfs_common::{ChainId, ChainInfo, ChunkId, Epoch, Result};
 use dfs_replica::{Answer, Effect, Input, Member, Now, Reports, StoreView, WaiterId, Work};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
 
 /// Interval between two log lines of one chain about chunks that cannot be copied.
 const COMPLAIN_EVERY_MS: u64 = 10_000;
 
-struct Inner {
+struct Inner<C> {
     member: Member,
-    waiters: HashMap<WaiterId, oneshot::Sender<Result<Answer>>>,
+    waiters: HashMap<WaiterId, C>,
 }
 
-pub(crate) struct Chain {
+/// See the module. `C` is whoever waits for an answer.
+pub struct Chain<C> {
     id: ChainId,
-    inner: Mutex<Inner>,
+    inner: Mutex<Inner<C>>,
     /// The core's epoch, readable without the mutex.
     epoch: AtomicU64,
     /// When the chain last logged that a chunk could not be copied; 0: never.
@@ -30,7 +30,7 @@ pub(crate) struct Chain {
     next_waiter: AtomicU64,
 }
 
-impl std::fmt::Debug for Chain {
+impl<C> std::fmt::Debug for Chain<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Chain")
             .field("id", &self.id)
@@ -39,25 +39,12 @@ impl std::fmt::Debug for Chain {
     }
 }
 
-/// A caller that waits for an answer. The chain forgets it when this is dropped.
-pub(super) struct Waiting<'a> {
-    chain: &'a Chain,
-    pub(super) id: WaiterId,
-    pub(super) answer: oneshot::Receiver<Result<Answer>>,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.chain.inner.lock().waiters.remove(&self.id);
-    }
-}
-
-impl Chain {
-    pub(crate) fn new(id: ChainId, node: StorageId) -> Self {
+impl<C> Chain<C> {
+    pub(super) fn new(id: ChainId, member: Member) -> Self {
         Self {
             id,
             inner: Mutex::new(Inner {
-                member: Member::new(id, node),
+                member,
                 waiters: HashMap::new(),
             }),
             epoch: AtomicU64::new(0),
@@ -66,7 +53,7 @@ impl Chain {
         }
     }
 
-    pub(crate) const fn id(&self) -> ChainId {
+    pub const fn id(&self) -> ChainId {
         self.id
     }
 
@@ -81,17 +68,17 @@ impl Chain {
         due
     }
 
-    pub(crate) fn epoch(&self) -> Epoch {
+    pub fn epoch(&self) -> Epoch {
         Epoch(self.epoch.load(Ordering::Acquire))
     }
 
     /// Adds what the next heartbeat reports about this chain.
-    pub(crate) fn report(&self, config: &ChainInfo, now_ms: u64, reports: &mut Reports) {
+    pub(super) fn report(&self, config: &ChainInfo, now_ms: u64, reports: &mut Reports) {
         reports.add(config, &self.inner.lock().member, now_ms);
     }
 
     /// See [`Member::retire`].
-    pub(crate) fn retire(&self, epoch: Epoch, now_ms: u64) {
+    pub(super) fn retire(&self, epoch: Epoch, now_ms: u64) {
         self.inner.lock().member.retire(epoch, now_ms);
     }
 
@@ -99,7 +86,7 @@ impl Chain {
         self.inner.lock().member.progress()
     }
 
-    pub(crate) fn wants_tick(&self) -> bool {
+    pub(super) fn wants_tick(&self) -> bool {
         self.inner.lock().member.wants_tick()
     }
 
@@ -107,54 +94,44 @@ impl Chain {
         self.inner.lock().member.is_waited_for(chunk)
     }
 
-    pub(crate) fn is_idle(&self) -> bool {
+    pub fn is_idle(&self) -> bool {
         self.inner.lock().member.is_idle()
     }
 
     /// Adds a caller that waits for an answer.
-    pub(super) fn wait(&self) -> Waiting<'_> {
+    pub(super) fn wait(&self, caller: C) -> WaiterId {
         let id = WaiterId(self.next_waiter.fetch_add(1, Ordering::Relaxed));
-        let (sender, answer) = oneshot::channel();
-        self.inner.lock().waiters.insert(id, sender);
-        Waiting {
-            chain: self,
-            id,
-            answer,
-        }
+        self.inner.lock().waiters.insert(id, caller);
+        id
     }
 
-    /// Answers a caller, if it still waits.
-    pub(super) fn answer(&self, waiter: WaiterId, answer: Result<Answer>) {
-        let sender = self.inner.lock().waiters.remove(&waiter);
-        if let Some(sender) = sender {
-            let _ = sender.send(answer);
-        }
+    /// Removes a caller, if it still waits. The member's answer to it will be dropped.
+    pub fn abandon(&self, waiter: WaiterId) -> Option<C> {
+        self.inner.lock().waiters.remove(&waiter)
     }
 
-    /// Feeds one event to the member and sends the answers. Returns all other effects. `now` is
-    /// called under the mutex, so that the member's time never goes back.
-    pub(super) fn step(&self, input: Input, now: impl FnOnce() -> Now, store: &dyn StoreView) -> Work {
+    /// Feeds one event to the member. Returns the answers for callers that still wait, and all
+    /// other effects. `now` is called under the mutex, so that the member's time never goes back.
+    pub(super) fn step(
+        &self,
+        input: Input,
+        now: impl FnOnce() -> Now,
+        store: &dyn StoreView,
+    ) -> (Vec<(C, Result<Answer>)>, Work) {
         let mut answers = Vec::new();
-        let work = {
-            let mut inner = self.inner.lock();
-            let mut work = inner.member.step(now(), input, store);
-            self.epoch.store(inner.member.epoch().0, Ordering::Release);
-            for effect in std::mem::take(&mut work.effects) {
-                match effect {
-                    Effect::Answer { waiter, answer } => {
-                        if let Some(sender) = inner.waiters.remove(&waiter) {
-                            answers.push((sender, answer));
-                        }
+        let mut inner = self.inner.lock();
+        let mut work = inner.member.step(now(), input, store);
+        self.epoch.store(inner.member.epoch().0, Ordering::Release);
+        for effect in std::mem::take(&mut work.effects) {
+            match effect {
+                Effect::Answer { waiter, answer } => {
+                    if let Some(caller) = inner.waiters.remove(&waiter) {
+                        answers.push((caller, answer));
                     }
-                    effect => work.effects.push(effect),
                 }
+                effect => work.effects.push(effect),
             }
-            work
-        };
-        for (sender, answer) in answers {
-            // The receiver is gone if the request has timed out.
-            let _ = sender.send(answer);
         }
-        work
+        (answers, work)
     }
 }

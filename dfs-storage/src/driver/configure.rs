@@ -3,27 +3,29 @@
 
 use std::sync::Arc;
 
-use dfs_common::{ChainId, MemberState, RoutingTable};
+use dfs_common::planted::{self, Bug};
+use dfs_common::{ChainId, ChainInfo, MemberState, RoutingTable};
 use dfs_replica::{Input, Member};
 
 use super::chain::Chain;
-use super::node::Node;
+use super::shell::Shell;
+use super::state::Driver;
 
 /// Chunks deleted under one lock. A new routing table waits for no more than these.
 const FORGET_STEP: usize = 64;
 
-impl Node {
+impl<C> Driver<C> {
     /// Puts a routing table into effect.
     ///
     /// Only a table that lists this start of the process gives it a role. An older table may list
     /// an earlier process as a serving member, which still had its mutations in flight in memory.
-    pub(crate) fn learn(self: &Arc<Self>, table: RoutingTable) {
+    pub fn learn<S: Shell<Caller = C>>(&self, shell: &S, table: &Arc<RoutingTable>) {
         let _in_order = self.configuring.lock();
-        if table.version <= self.table.borrow().version {
+        if table.version <= self.table.read().version {
             return;
         }
         let listed = table.nodes.get(&self.id).map(|info| info.incarnation);
-        let known = listed == Some(self.incarnation);
+        let known = listed == Some(self.incarnation) || planted::is(Bug::EarlierRoleTaken);
         if listed > Some(self.incarnation) {
             tracing::error!(
                 "the metadata group knows a later start of storage-{}, so this process gets no role: stop the other process with this name; \
@@ -31,14 +33,9 @@ impl Node {
                 self.id
             );
         }
-        if table.resyncs_paused {
-            self.budget.lock().pause();
-        } else {
-            self.budget.lock().resume();
-        }
-        let table = Arc::new(table);
         // Addresses come first: a new configuration may send messages at once.
-        self.table.send_replace(Arc::clone(&table));
+        *self.table.write() = Arc::clone(table);
+        shell.table_changed(table);
         if !known {
             return;
         }
@@ -47,35 +44,46 @@ impl Node {
             let chain = match self.chain(id) {
                 Some(chain) => chain,
                 None if member.is_none() => continue,
-                None => Arc::clone(
-                    self.chains
-                        .write()
-                        .entry(id)
-                        .or_insert_with(|| Arc::new(Chain::new(id, self.id))),
-                ),
+                None => self.join(id, S::FORGET_EVERY_MS),
             };
             if chain.epoch() < config.epoch {
                 let state = member.map_or_else(|| "not a member".to_owned(), |state: MemberState| state.to_string());
                 tracing::info!(chain = %id, epoch = %config.epoch, state, "new configuration");
             }
             if Member::concerns(chain.epoch(), config) {
-                chain.drive(self, Input::Configure(config.clone()));
+                self.drive(shell, &chain, Input::Configure(config.clone()));
             }
         }
-        // Wakes the requests that wait for an epoch: their chain has reached it only now.
-        self.table.send_modify(|_| {});
+        shell.chains_configured();
         for (&id, config) in &table.chains {
-            if config.state_of(self.id).is_none() && !self.store.list(id, None, 1).is_empty() {
-                let node = Arc::clone(self);
-                self.runtime.spawn_blocking(move || node.forget(id));
+            if self.has_left(config) && !self.store.list(id, None, 1).is_empty() {
+                shell.start_forgetting(id);
             }
         }
+    }
+
+    /// Creates this process's member of a chain.
+    fn join(&self, id: ChainId, forget_every_ms: Option<u64>) -> Arc<Chain<C>> {
+        let mut member = Member::new(id, self.id);
+        if let Some(ms) = forget_every_ms {
+            member = member.forgetting_every(ms);
+        }
+        let chain = Arc::new(Chain::new(id, member));
+        self.chains.write().insert(id, Arc::clone(&chain));
+        chain
+    }
+
+    /// Whether the chain does without this node. A member that is only away may have the last copy.
+    fn has_left(&self, config: &ChainInfo) -> bool {
+        config
+            .state_of(self.id)
+            .is_none_or(|state| planted::is(Bug::AbsentMemberDeletes) && state != MemberState::Serving)
     }
 
     /// Deletes the chunks of a chain that this node has left. It works in steps, and during each
     /// step no table can make the node a member again. Only a table that lists this start of the
     /// process counts: an older one may be from before the node joined.
-    fn forget(&self, id: ChainId) {
+    pub fn forget(&self, shell: &impl Shell, id: ChainId) {
         let mut forgotten = 0;
         loop {
             let _in_order = self.configuring.lock();
@@ -84,9 +92,9 @@ impl Node {
                 .nodes
                 .get(&self.id)
                 .is_some_and(|info| info.incarnation == self.incarnation);
-            let left = table.chain(id).is_some_and(|config| config.state_of(self.id).is_none());
+            let left = table.chain(id).is_some_and(|config| self.has_left(config));
             let chunks = self.store.list(id, None, FORGET_STEP);
-            if !knows_us || !left || chunks.is_empty() || self.stopping.is_cancelled() {
+            if !knows_us || !left || chunks.is_empty() || shell.is_stopping() {
                 break;
             }
             for (chunk, _) in chunks {
