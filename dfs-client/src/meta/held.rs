@@ -27,7 +27,7 @@ use dfs_common::wire::meta::{Reservation, Shown};
 use dfs_common::wire::namespace::{
     Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
-use dfs_common::{ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, SessionId, Timestamp, ValidName};
+use dfs_common::{ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, Place, SessionId, Timestamp, ValidName};
 
 use super::opens::OpenSet;
 use crate::options::IfExists;
@@ -50,9 +50,6 @@ pub(crate) struct Setting<'a> {
     /// What this mount has open.
     pub(crate) opens: &'a OpenSet,
 }
-
-/// A name in a directory.
-type Place<'a> = (InodeId, &'a ValidName);
 
 /// A change that was made here, or the outcome if it was not.
 type Made = Result<Foreseen, Outcome>;
