@@ -310,8 +310,11 @@ impl Leases {
             // extension.
             self.since = self.since.after_ms(deaf_ms).min(now);
             let longest = now.after_ms(NODE_LEASE_MS);
-            for node in self.nodes.values_mut() {
-                node.until = node.until.after_ms(deaf_ms).min(longest.max(node.until));
+            for (&id, node) in &mut self.nodes {
+                // A death that was reported during the pause is no silence.
+                if !self.dead.contains_key(&(id, node.incarnation)) {
+                    node.until = node.until.after_ms(deaf_ms).min(longest.max(node.until));
+                }
             }
         }
         self.ticked = now;

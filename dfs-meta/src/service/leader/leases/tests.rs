@@ -74,6 +74,17 @@ fn down(node: u32, incarnation: u64) -> ClusterEvent {
 }
 
 #[test]
+fn a_node_that_died_while_the_leader_stood_still_does_not_return() {
+    let mut world = World::running();
+    assert!(world.beat(1, 1) && world.beat(2, 1) && world.beat(3, 1));
+    world.now = world.now.after_ms(2 * STARVED_MS);
+    world.leases.died(world.now, StorageId(2), Incarnation(1));
+    world.pass(25);
+    assert_eq!(world.fold(), [down(2, 1)]);
+    assert_eq!(world.fold(), []);
+}
+
+#[test]
 fn a_node_whose_end_is_being_decided_gets_no_lease_by_a_heartbeat_that_comes_meanwhile() {
     let mut world = World::running();
     assert!(world.beat(1, 1) && world.beat(2, 1) && world.beat(3, 1));
