@@ -32,7 +32,7 @@ use dfs_common::{ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, Place, Sess
 use super::opens::OpenSet;
 use crate::options::IfExists;
 use directory::Existing;
-use overlaps::{Overlaps, Subject};
+use overlaps::{Overlaps, Scope};
 
 pub(crate) use directory::{Known, Missing, Target};
 pub(crate) use overlaps::Ticket;
@@ -118,7 +118,7 @@ pub(crate) struct Departed {
     epoch: Option<HoldEpoch>,
     inodes: Vec<InodeId>,
     /// What the change concerns, held or not.
-    concerned: Vec<Subject>,
+    concerned: Vec<Scope>,
 }
 
 /// The table of held inodes; see the module.
@@ -142,7 +142,7 @@ pub(crate) struct Held {
     /// Rises when something about a name in one of the `existing` directories becomes unknown.
     unknown: u64,
     /// Changes that were sent and are not answered yet, by what they concern.
-    under_way: BTreeMap<Subject, usize>,
+    under_way: BTreeMap<Scope, usize>,
     /// Inodes that come back with the answer to a change; see [`Departed`].
     away: BTreeSet<InodeId>,
     /// The directory that each held directory is in.
@@ -235,8 +235,8 @@ impl Held {
     ) {
         if let Some((parent, name, attributes)) = created
             && self.epoch == Some(epoch)
-            && !self.overlaps.is_touched(ticket, &Subject::Inode(attributes.inode))
-            && !self.overlaps.is_touched(ticket, &Subject::Name(parent, name.clone()))
+            && !self.overlaps.is_touched(ticket, &Scope::Inode(attributes.inode))
+            && !self.overlaps.is_touched(ticket, &Scope::Name(parent, name.clone()))
         {
             self.add(parent, name, attributes.clone());
         }
@@ -300,7 +300,7 @@ impl Held {
     fn drop_inode(&mut self, inode: InodeId) {
         self.inodes.remove(&inode);
         self.away.remove(&inode);
-        self.overlaps.touch(Subject::Inode(inode));
+        self.overlaps.touch(Scope::Inode(inode));
     }
 
     fn drop_name(&mut self, parent: InodeId, name: &ValidName) {
@@ -308,7 +308,7 @@ impl Held {
             self.drop_inode(inode);
         }
         self.note_unknown((parent, name));
-        self.overlaps.touch(Subject::Name(parent, name.clone()));
+        self.overlaps.touch(Scope::Name(parent, name.clone()));
     }
 
     /// The held inode that has this name. Nobody else can take the name away: for that, the inode

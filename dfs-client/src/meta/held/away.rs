@@ -9,7 +9,7 @@ use std::collections::btree_map::Entry;
 use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
 
-use super::overlaps::Subject;
+use super::overlaps::Scope;
 use super::{Departed, Held};
 
 impl Held {
@@ -24,12 +24,12 @@ impl Held {
             NamespaceOp::Rename { .. } | NamespaceOp::Link { .. } | NamespaceOp::Mknod { .. }
         );
         inodes.retain(|_| is_known);
-        let mut concerned: Vec<Subject> = op.parents().chain(op.subject()).map(Subject::Inode).collect();
+        let mut concerned: Vec<Scope> = op.parents().chain(op.subject()).map(Scope::Inode).collect();
         if matches!(op, NamespaceOp::Rename { .. }) {
-            concerned.extend(op.parents().map(Subject::Children));
+            concerned.extend(op.parents().map(Scope::Children));
         }
-        for subject in &concerned {
-            *self.under_way.entry(subject.clone()).or_default() += 1;
+        for scope in &concerned {
+            *self.under_way.entry(scope.clone()).or_default() += 1;
         }
         Departed {
             epoch: self.epoch,
@@ -40,10 +40,10 @@ impl Held {
 
     /// The change is over.
     fn end(&mut self, departed: &Departed) {
-        for subject in &departed.concerned {
+        for scope in &departed.concerned {
             // Answers that are on their way may be older.
-            self.overlaps.touch(subject.clone());
-            if let Entry::Occupied(mut count) = self.under_way.entry(subject.clone()) {
+            self.overlaps.touch(scope.clone());
+            if let Entry::Occupied(mut count) = self.under_way.entry(scope.clone()) {
                 *count.get_mut() -= 1;
                 if *count.get() == 0 {
                     count.remove();

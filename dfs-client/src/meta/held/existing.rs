@@ -11,7 +11,7 @@ use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, Name
 use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result, ValidName};
 
 use super::directory::{Existing, Known, Missing, OTHERS_MIN, Request, Target};
-use super::overlaps::Subject;
+use super::overlaps::Scope;
 use super::{Held, Place, Ticket};
 
 impl Held {
@@ -88,7 +88,7 @@ impl Held {
 
     /// Whether a change that concerns this inode was sent and is not answered yet.
     pub(crate) fn is_under_way(&self, inode: InodeId) -> bool {
-        self.under_way.contains_key(&Subject::Inode(inode))
+        self.under_way.contains_key(&Scope::Inode(inode))
     }
 
     /// Takes in the answer to a request for existing inodes, which was announced with
@@ -108,7 +108,7 @@ impl Held {
         let directory = found.directory.inode;
         let is_new = !self.inodes.contains_key(&directory);
         if is_new {
-            if !self.is_untouched(ticket, &Subject::Inode(directory)) {
+            if !self.is_untouched(ticket, &Scope::Inode(directory)) {
                 return false;
             }
             self.begin_names(&found);
@@ -121,10 +121,10 @@ impl Held {
         for (name, inode) in &found.names {
             let place = (directory, name);
             let is_same = self.find(place).map_or(true, |found| found == Some(*inode));
-            let is_right = is_same && self.is_untouched(ticket, &Subject::Name(directory, name.clone()));
+            let is_right = is_same && self.is_untouched(ticket, &Scope::Name(directory, name.clone()));
             if let Some(file) = files.remove(inode)
                 && is_right
-                && self.is_untouched(ticket, &Subject::Inode(*inode))
+                && self.is_untouched(ticket, &Scope::Inode(*inode))
                 && !self.inodes.contains_key(inode)
             {
                 self.forget(*inode);
@@ -141,7 +141,7 @@ impl Held {
             Request::InVain
         };
         // A rename of this mount that overlaps with the request may have moved the directory.
-        let parent = Some(found.parent).filter(|&parent| self.is_untouched(ticket, &Subject::Children(parent)));
+        let parent = Some(found.parent).filter(|&parent| self.is_untouched(ticket, &Scope::Children(parent)));
         let existing = self
             .existing
             .entry(directory)
@@ -207,8 +207,8 @@ impl Held {
         self.existing.insert(directory, Existing::new(absent, self.unknown));
     }
 
-    fn is_untouched(&self, since: Ticket, subject: &Subject) -> bool {
-        !self.overlaps.is_touched(since, subject) && !self.under_way.contains_key(subject)
+    fn is_untouched(&self, since: Ticket, scope: &Scope) -> bool {
+        !self.overlaps.is_touched(since, scope) && !self.under_way.contains_key(scope)
     }
 
     /// Whether all names of a held directory are known.

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use dfs_common::{InodeId, ValidName};
 
-/// Most subjects that are remembered. Beyond that, the requests in flight grant no hold.
-const SUBJECTS_MAX: usize = 4_096;
+/// Most scopes that are remembered. Beyond that, the requests in flight grant no hold.
+const SCOPES_MAX: usize = 4_096;
 
-/// Something that a change touches.
+/// A part of the namespace that a change touches.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Subject {
+pub(super) enum Scope {
     Inode(InodeId),
     /// A name in a directory.
     Name(InodeId, ValidName),
@@ -29,8 +29,8 @@ pub(crate) struct Ticket(u64);
 pub(super) struct Overlaps {
     in_flight: usize,
     latest: Ticket,
-    /// For each subject, the latest request at the time when it was last touched.
-    touched: BTreeMap<Subject, Ticket>,
+    /// For each scope, the latest request at the time when it was last touched.
+    touched: BTreeMap<Scope, Ticket>,
     /// What overlapped with this request and earlier ones is forgotten.
     forgotten: Ticket,
 }
@@ -49,19 +49,19 @@ impl Overlaps {
         }
     }
 
-    pub(super) fn touch(&mut self, subject: Subject) {
+    pub(super) fn touch(&mut self, scope: Scope) {
         if self.in_flight == 0 {
             return;
         }
-        if self.touched.len() >= SUBJECTS_MAX {
+        if self.touched.len() >= SCOPES_MAX {
             self.touched.clear();
             self.forgotten = self.latest;
         }
-        self.touched.insert(subject, self.latest);
+        self.touched.insert(scope, self.latest);
     }
 
-    /// Whether the subject may have been touched since this request was sent.
-    pub(super) fn is_touched(&self, since: Ticket, subject: &Subject) -> bool {
-        since <= self.forgotten || self.touched.get(subject).is_some_and(|&latest| since <= latest)
+    /// Whether the scope may have been touched since this request was sent.
+    pub(super) fn is_touched(&self, since: Ticket, scope: &Scope) -> bool {
+        since <= self.forgotten || self.touched.get(scope).is_some_and(|&latest| since <= latest)
     }
 }
