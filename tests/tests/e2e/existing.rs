@@ -146,3 +146,24 @@ fn what_is_fsynced_in_an_old_directory_survives_its_mount() {
     let exists = ["renamed", "last", "new-0", "new-5"].map(|name| at(name).exists());
     assert_eq!(exists, [true, true, false, false]);
 }
+
+/// A mount remembers the name of a directory that it holds, even while another mount changes the
+/// directory above. It must forget the name as soon as the other mount takes it away.
+#[test]
+fn a_held_directory_that_another_mount_moves_is_gone_from_its_old_place_at_once() {
+    let mut cluster = DevCluster::up();
+    old_tree(&mut cluster, "old");
+    let there = cluster.mount_again().join("old");
+    let here = cluster.mount.join("old");
+    work(&here.join("directory-0"));
+    for number in 0..20 {
+        fs::write(there.join(format!("beside-{number}")), "").unwrap();
+        fs::write(here.join(format!("directory-0/within-{number}")), "").unwrap();
+    }
+    fs::rename(there.join("directory-0"), there.join("moved")).unwrap();
+    assert!(!here.join("directory-0").exists());
+    fs::create_dir(there.join("directory-0")).unwrap();
+    fs::write(here.join("directory-0/later"), "").unwrap();
+    let names = ["directory-0/later", "moved/later", "moved/within-19"];
+    assert_eq!(names.map(|name| there.join(name).exists()), [true, false, true]);
+}
