@@ -99,10 +99,9 @@ fn df_follows_the_disk(cluster: &DevCluster) {
 /// The metadata servers use the same small disk, and keep working.
 #[test]
 fn everything_on_one_small_disk() {
-    let image = tempfile::Builder::new()
-        .prefix("dfs-test-")
-        .tempdir_in("/var/tmp")
-        .unwrap();
+    // In memory, because the test requires a healthy cluster. On the machine's own disk, one node
+    // may be far slower than the others for a moment, and then it stands aside.
+    let image = tempfile::tempdir_in("/dev/shm").unwrap();
     let mut disk = None;
     let cluster = DevCluster::up_on(|data: &Path| {
         fs::create_dir(data).unwrap();

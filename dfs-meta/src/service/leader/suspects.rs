@@ -270,6 +270,12 @@ fn figure(pace: Pace) -> u32 {
     pace.median_us.unwrap_or(0).max(pace.running_us)
 }
 
+/// How long work takes on a peer now. Its median may date from before a stall that hits all disks,
+/// and large syncs never enter it. So work that is running and already slow counts too.
+fn present_figure(peer: Pace) -> Option<u32> {
+    peer.median_us.max(Some(peer.running_us).filter(|&us| us >= SLOW_US))
+}
+
 /// How long work takes on this node, if it is so slow that its peers are better off without it.
 fn slowness(own: Pace, peers: &[Pace]) -> Option<u32> {
     if peers.len() < 2 {
@@ -282,7 +288,7 @@ fn slowness(own: Pace, peers: &[Pace]) -> Option<u32> {
         figures.get(figures.len() / 2).copied()
     };
     let steady = own.median_us.filter(|&own| {
-        let peers = typical(peers.iter().filter_map(|peer| peer.median_us).collect());
+        let peers = typical(peers.iter().filter_map(|&peer| present_figure(peer)).collect());
         own >= SLOW_US && peers.is_some_and(|peers| own / SLOW_RATIO >= peers)
     });
     let hung = (own.running_us >= HUNG_US
@@ -599,6 +605,23 @@ mod tests {
         world.sync_takes(3, 1_000);
         world.beats(20);
         assert!(world.aside().is_empty());
+    }
+
+    #[test]
+    fn nobody_leaves_while_its_peers_wait_for_their_disks_too() {
+        let mut world = World::of(3);
+        for node in 1..=3 {
+            world.sync_takes(node, 1_000);
+        }
+        world.sync_takes(3, 300_000);
+        // The others sync backlogs, which are no samples, and wait as long for each.
+        for running_us in [90_000, 190_000, 290_000].repeat(3) {
+            for node in [1, 2] {
+                world.signs.get_mut(&node).unwrap().syncs.running_us = running_us;
+            }
+            world.beat();
+            assert!(world.aside().is_empty());
+        }
     }
 
     #[test]
