@@ -5,8 +5,8 @@ use crate::cut::CutEpoch;
 use crate::error::ErrorCode;
 use crate::layout::Layout;
 use crate::time::Timestamp;
-use crate::units::SYMLINK_MAX_BYTES;
-use crate::wire::namespace::{Caller, FileKind, SetAttributes, SetTime, WriteCommit};
+use crate::units::{LINK_MAX, SYMLINK_MAX_BYTES};
+use crate::wire::namespace::{Caller, FileKind, RenameMode, SetAttributes, SetTime, WriteCommit};
 
 /// The bits of a mode that an inode stores.
 pub const MODE_BITS: u32 = 0o7777;
@@ -32,7 +32,7 @@ pub const fn drops_privileges(caller: Caller) -> bool {
 /// Whether the caller may give another name to an inode with this mode and owner. As with the
 /// `protected_hardlinks` of Linux, nobody else can keep a privileged program after its owner has
 /// replaced it.
-pub const fn may_link((mode, uid): (u32, u32), caller: Caller) -> bool {
+const fn may_link((mode, uid): (u32, u32), caller: Caller) -> bool {
     caller.uid == 0 || caller.uid == uid || without_privileges(mode) == mode
 }
 
@@ -66,6 +66,74 @@ pub const fn time_after(before: Timestamp, set: Option<SetTime>, now: Timestamp)
 /// The group of a new inode in a directory with this mode and group.
 pub const fn new_gid((mode, gid): (u32, u32), caller: Caller) -> u32 {
     if mode & SETGID == 0 { caller.gid } else { gid }
+}
+
+/// The bits that a new subdirectory inherits from the mode of its parent.
+pub const fn inherited_by_directory(mode: u32) -> u32 {
+    mode & SETGID
+}
+
+/// The link count of a new inode. A directory also counts its own `.`.
+pub const fn first_links(kind: FileKind) -> u32 {
+    if matches!(kind, FileKind::Directory) { 2 } else { 1 }
+}
+
+/// The link count of an inode after one of its names was removed.
+pub const fn links_after_removal(kind: FileKind, nlink: u32) -> u32 {
+    if matches!(kind, FileKind::Directory) {
+        0
+    } else {
+        nlink.saturating_sub(1)
+    }
+}
+
+/// Whether a file with this link count may get another name, or a directory another subdirectory.
+pub const fn has_room_for_link(nlink: u32) -> bool {
+    nlink < LINK_MAX
+}
+
+/// Why an inode cannot get another name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkRefusal {
+    Directory,
+    /// It is a setuid or setgid program of another user.
+    Privileged,
+    TooManyNames,
+}
+
+/// Checks, in the kernel's order, that an inode of this kind, link count, mode and owner may get
+/// another name.
+pub const fn check_link(
+    (kind, nlink): (FileKind, u32),
+    (mode, uid): (u32, u32),
+    caller: Caller,
+) -> Result<(), LinkRefusal> {
+    if matches!(kind, FileKind::Directory) {
+        Err(LinkRefusal::Directory)
+    } else if !may_link((mode, uid), caller) {
+        Err(LinkRefusal::Privileged)
+    } else if !has_room_for_link(nlink) {
+        Err(LinkRefusal::TooManyNames)
+    } else {
+        Ok(())
+    }
+}
+
+/// Checks that `unlink` may remove a name of this kind.
+pub const fn check_unlink(kind: FileKind) -> Result<(), ErrorCode> {
+    match kind {
+        FileKind::Directory => Err(ErrorCode::IsDirectory),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the new name of a rename exists or is free, as its mode requires.
+pub fn check_rename_target<T>(mode: RenameMode, target: Option<&T>) -> Result<(), ErrorCode> {
+    match target {
+        None if mode == RenameMode::Exchange => Err(ErrorCode::NotFound),
+        Some(_) if !mode.replaces() && mode != RenameMode::Exchange => Err(ErrorCode::Exists),
+        _ => Ok(()),
+    }
 }
 
 /// The greatest length of a file: what its layout can address, within the range of `off_t`.

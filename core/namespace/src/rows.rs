@@ -76,6 +76,17 @@ pub enum Body {
     },
 }
 
+impl Body {
+    pub fn kind(&self) -> FileKind {
+        match *self {
+            Self::Regular { .. } => FileKind::Regular,
+            Self::Directory { .. } => FileKind::Directory,
+            Self::Symlink { .. } => FileKind::Symlink,
+            Self::Special { kind, .. } => kind,
+        }
+    }
+}
+
 /// One name in a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DentryRow {
@@ -202,12 +213,7 @@ impl InodeRow {
     }
 
     pub fn kind(&self) -> FileKind {
-        match self.body {
-            Body::Regular { .. } => FileKind::Regular,
-            Body::Directory { .. } => FileKind::Directory,
-            Body::Symlink { .. } => FileKind::Symlink,
-            Body::Special { kind, .. } => kind,
-        }
+        self.body.kind()
     }
 
     pub fn is_directory(&self) -> bool {

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use dfs_common::access::FIRST_USER;
+use dfs_common::inode_rules::links_after_removal;
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind};
 use dfs_common::{ErrorCode, Hold, InodeId, SessionId, Timestamp, TrashId, TrashTime, ValidName};
 
@@ -308,9 +309,8 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     /// has a time for the trash, the inode stays there instead. Returns the number of links that
     /// are left.
     pub(crate) fn drop_link(&mut self, last: LastName<'_>, inode: InodeId, mut row: InodeRow) -> OpResult<u32> {
-        let gone = row.is_directory() || row.nlink <= 1;
-        if !gone {
-            row.nlink -= 1;
+        row.nlink = links_after_removal(row.kind(), row.nlink);
+        if row.nlink > 0 {
             row.touch_ctime(self.now());
             self.put_inode(inode, &row)?;
             return Ok(row.nlink);
@@ -323,7 +323,6 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
             forget_inode(self.rows, inode)?;
             return Ok(0);
         }
-        row.nlink = 0;
         row.touch_ctime(self.now());
         self.put_inode(inode, &row)?;
         if is_kept {

@@ -1,11 +1,11 @@
 //! Creates inodes: regular files, directories, symlinks and special files.
 
-use dfs_common::inode_rules::{MODE_BITS, SETGID, check_symlink_target, new_gid};
-use dfs_common::units::LINK_MAX;
+use dfs_common::inode_rules::{MODE_BITS, check_symlink_target, first_links, inherited_by_directory, new_gid};
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, NewKey, NewMode, WrappedKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, ValidName, VersionVector, VolumeId};
 
 use super::acl;
+use super::link::check_room;
 use crate::data_ids;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
@@ -99,12 +99,10 @@ pub(crate) fn mkdir<S: Rows + ?Sized>(
 ) -> OpResult<NamespaceChange> {
     let mut directory = tx.directory(parent)?;
     let slot = tx.vacancy(parent, name)?;
-    if directory.nlink >= LINK_MAX {
-        return Err(Refusal::FullDirectory(parent).into());
-    }
+    check_room(parent, &directory)?;
     directory.nlink += 1;
     let mode = NewMode {
-        mode: mode.mode | (directory.mode & SETGID),
+        mode: mode.mode | inherited_by_directory(directory.mode),
         ..mode
     };
     let body = NewBody::Other(Body::Directory {
@@ -242,7 +240,7 @@ fn new_row<S: Rows + ?Sized>(
     let gid = new_gid((directory.mode, directory.gid), caller);
     let mut row = InodeRow {
         mode: 0,
-        nlink: if matches!(body, Body::Directory { .. }) { 2 } else { 1 },
+        nlink: first_links(body.kind()),
         uid: caller.uid,
         gid,
         atime: now,

@@ -1,13 +1,12 @@
 //! Gives an inode another name.
 
-use dfs_common::inode_rules::may_link;
-use dfs_common::units::LINK_MAX;
+use dfs_common::inode_rules::{LinkRefusal, check_link, has_room_for_link};
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{ErrorCode, InodeId, ValidName};
 
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
-use crate::rows::OrphanRow;
+use crate::rows::{InodeRow, OrphanRow};
 use crate::store::{self, Rows, keys};
 use crate::transaction::{Transaction, get_inode};
 use crate::volumes;
@@ -34,14 +33,11 @@ pub(crate) fn link<S: Rows + ?Sized>(
         tx.counters.orphans -= 1;
         tx.counters.inodes += 1;
     }
-    if row.is_directory() {
-        return Err(ErrorCode::NotPermitted.into());
-    }
-    if !may_link((row.mode, row.uid), tx.caller()) {
-        return Err(Refusal::PrivilegesOfOther(inode).into());
-    }
-    if row.nlink >= LINK_MAX {
-        return Err(Refusal::TooManyNames(inode).into());
+    match check_link((row.kind(), row.nlink), (row.mode, row.uid), tx.caller()) {
+        Ok(()) => {}
+        Err(LinkRefusal::Directory) => return Err(ErrorCode::NotPermitted.into()),
+        Err(LinkRefusal::Privileged) => return Err(Refusal::PrivilegesOfOther(inode).into()),
+        Err(LinkRefusal::TooManyNames) => return Err(Refusal::TooManyNames(inode).into()),
     }
     row.home = (row.nlink == 0).then_some(parent);
     row.nlink += 1;
@@ -55,4 +51,12 @@ pub(crate) fn link<S: Rows + ?Sized>(
         created: false,
         held: false,
     })
+}
+
+/// Checks that a directory may get another subdirectory, whose `..` is a link to it.
+pub(super) fn check_room(inode: InodeId, directory: &InodeRow) -> OpResult<()> {
+    if has_room_for_link(directory.nlink) {
+        return Ok(());
+    }
+    Err(Refusal::FullDirectory(inode).into())
 }

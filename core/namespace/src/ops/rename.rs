@@ -1,13 +1,13 @@
 //! Rename. The checks are in the kernel's order (`do_renameat2`, then `vfs_rename`), so that errno
 //! is the same as on a local file system even if several errors apply.
 
-use dfs_common::inode_rules::check_replacement;
-use dfs_common::units::LINK_MAX;
+use dfs_common::inode_rules::{check_rename_target, check_replacement};
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, RenameMode};
 use dfs_common::{ErrorCode, InodeId, Place};
 use rustc_hash::FxHashSet;
 
 use super::create::{Node, mknod};
+use super::link::check_room;
 use super::unlink::check_empty;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
@@ -36,11 +36,7 @@ pub(crate) fn rename<S: Rows + ?Sized>(
     volumes::same(&tx.directory(from.0)?, &tx.directory(to.0)?)?;
     let source = tx.entry(from.0, from.1)?;
     let target = tx.find(to.0, to.1)?;
-    match &target {
-        Some(_) if !mode.replaces() && mode != RenameMode::Exchange => return Err(ErrorCode::Exists.into()),
-        None if mode == RenameMode::Exchange => return Err(ErrorCode::NotFound.into()),
-        _ => {}
-    }
+    check_rename_target(mode, target.as_ref())?;
     let moved = tx.inode(source.entry.inode)?;
     // A rename within one directory cannot move a directory into itself.
     if moved.is_directory() && from.0 != to.0 && is_within(tx, to.0, (from.0, source.entry.inode))? {
@@ -176,13 +172,6 @@ fn record_move<S: Rows + ?Sized>(
     }
     row.home = row.home.and(Some(directory));
     tx.put_inode(inode, row)
-}
-
-pub(super) fn check_room(inode: InodeId, directory: &InodeRow) -> OpResult<()> {
-    if directory.nlink < LINK_MAX {
-        return Ok(());
-    }
-    Err(Refusal::FullDirectory(inode).into())
 }
 
 /// Whether `place` is `moved` or below it, where `moved` is a directory in `home`.

@@ -8,7 +8,7 @@ use dfs_common::wire::namespace::{NamespaceChange, WrappedKey};
 use dfs_common::{InodeId, Timestamp, ValidName, VolumeId};
 
 use super::create::check_key;
-use super::rename::check_room;
+use super::link::check_room;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::rows::{Body, Counters, InodeRow, OrphanRow, XattrRow};

@@ -1,5 +1,6 @@
 //! Removes names: `unlink` those of anything but a directory, `rmdir` that of an empty directory.
 
+use dfs_common::inode_rules::check_unlink;
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{ErrorCode, InodeId, ValidName};
 
@@ -17,9 +18,7 @@ pub(crate) fn unlink<S: Rows + ?Sized>(
     let mut directory = tx.directory(parent)?;
     let found = tx.entry(parent, name)?;
     let row = tx.inode(found.entry.inode)?;
-    if row.is_directory() {
-        return Err(ErrorCode::IsDirectory.into());
-    }
+    check_unlink(row.kind())?;
     tx.remove_entry(parent, found.slot);
     tx.count_entries(&mut directory, -1)?;
     tx.put_inode(parent, &directory)?;

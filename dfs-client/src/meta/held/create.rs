@@ -1,7 +1,8 @@
 //! Creates files, directories and symlinks in held directories.
 
-use dfs_common::inode_rules::{MODE_BITS, SETGID, check_symlink_target, new_gid};
-use dfs_common::units::LINK_MAX;
+use dfs_common::inode_rules::{
+    MODE_BITS, check_symlink_target, first_links, has_room_for_link, inherited_by_directory, new_gid,
+};
 use dfs_common::wire::meta::Shown;
 use dfs_common::wire::namespace::{Attributes, Caller, FileAttributes, FileKind, NamespaceChange, NewKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, VersionVector};
@@ -98,7 +99,7 @@ impl Held {
             return Err(ErrorCode::Exists.into());
         }
         let is_directory = new.kind == FileKind::Directory;
-        if is_directory && links >= LINK_MAX {
+        if is_directory && !has_room_for_link(links) {
             return Err(Outcome::NotHere);
         }
         if self.next >= self.end {
@@ -108,12 +109,12 @@ impl Held {
         self.next = inode.next();
         let now = setting.now;
         let directory = self.held_mut(parent)?;
-        let setgid = directory.mode & SETGID;
+        let inherited = inherited_by_directory(directory.mode);
         let attributes = Attributes {
             inode,
             kind: new.kind,
-            mode: (new.mode & MODE_BITS) | if is_directory { setgid } else { 0 },
-            nlink: if is_directory { 2 } else { 1 },
+            mode: (new.mode & MODE_BITS) | if is_directory { inherited } else { 0 },
+            nlink: first_links(new.kind),
             uid: caller.uid,
             gid: new_gid((directory.mode, directory.gid), caller),
             rdev: 0,

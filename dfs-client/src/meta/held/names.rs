@@ -1,13 +1,14 @@
-//! Unlinks, rmdirs, links and renames among held inodes. Each function makes the same checks as the
-//! one of the same name in `core/namespace/src/ops`, in the same order, and makes all of them
-//! before it changes anything.
+//! Unlinks, rmdirs, links and renames among held inodes. The rules are those of `inode_rules`,
+//! which the metadata group applies too. Each function makes all checks before any change.
 //!
 //! Invariant: a file without names is in the table only while this mount has it open. Until the
 //! last close the group keeps such a file, because every report of this mount lists it. Afterwards
 //! the group purges it, and the table must not answer for it any more.
 
-use dfs_common::inode_rules::{check_replacement, may_link};
-use dfs_common::units::{DIRECTORY_ENTRY_BYTES, LINK_MAX};
+use dfs_common::inode_rules::{
+    LinkRefusal, check_link, check_rename_target, check_replacement, check_unlink, links_after_removal,
+};
+use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NamespaceChange, RenameMode};
 use dfs_common::{ErrorCode, InodeId, Timestamp};
 
@@ -23,9 +24,7 @@ impl Held {
     pub(super) fn unlink(&mut self, setting: Setting<'_>, place: Place<'_>) -> Made {
         self.directory(place.0)?;
         let inode = self.find(place)?.ok_or(ErrorCode::NotFound)?;
-        if self.held(inode)?.kind == FileKind::Directory {
-            return Err(ErrorCode::IsDirectory.into());
-        }
+        check_unlink(self.held(inode)?.kind)?;
         count_entries(self.held_mut(place.0)?, -1, setting.now);
         self.remove_name(place);
         self.note_removed(place.0);
@@ -56,11 +55,10 @@ impl Held {
         if linked.nlink == 0 {
             return Err(ErrorCode::NotFound.into());
         }
-        if linked.kind == FileKind::Directory || !may_link((linked.mode, linked.uid), caller) {
-            return Err(ErrorCode::NotPermitted.into());
-        }
-        if linked.nlink >= LINK_MAX {
-            return Err(Outcome::NotHere);
+        match check_link((linked.kind, linked.nlink), (linked.mode, linked.uid), caller) {
+            Ok(()) => {}
+            Err(LinkRefusal::Directory | LinkRefusal::Privileged) => return Err(ErrorCode::NotPermitted.into()),
+            Err(LinkRefusal::TooManyNames) => return Err(Outcome::NotHere),
         }
         count_entries(self.held_mut(place.0)?, 1, setting.now);
         self.insert_name(place, inode);
@@ -85,9 +83,7 @@ impl Held {
         self.directory(to.0)?;
         let inode = self.find(from)?.ok_or(ErrorCode::NotFound)?;
         let target = self.find(to)?;
-        if target.is_some() && mode == RenameMode::NoReplace {
-            return Err(ErrorCode::Exists.into());
-        }
+        check_rename_target(mode, target.as_ref())?;
         let is_directory = |inode| match self.held(inode)?.kind {
             FileKind::Directory if from.0 != to.0 => Err(Outcome::NotHere),
             kind => Ok(kind == FileKind::Directory),
@@ -127,11 +123,10 @@ impl Held {
     /// Removes one link of an inode, and returns how many are left.
     fn drop_link(&mut self, setting: Setting<'_>, inode: InodeId) -> Result<u32, Outcome> {
         let attributes = self.held_mut(inode)?;
-        let is_gone = attributes.kind == FileKind::Directory || attributes.nlink <= 1;
-        attributes.nlink = if is_gone { 0 } else { attributes.nlink - 1 };
+        attributes.nlink = links_after_removal(attributes.kind, attributes.nlink);
         touch(attributes, setting.now);
         let (kind, nlink) = (attributes.kind, attributes.nlink);
-        if is_gone && !(kind == FileKind::Regular && setting.opens.is_open(inode)) {
+        if nlink == 0 && !(kind == FileKind::Regular && setting.opens.is_open(inode)) {
             self.forget(inode);
         }
         Ok(nlink)
