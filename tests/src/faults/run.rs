@@ -14,6 +14,7 @@ use super::overwrites::{Files, MOUNTS, Overwrites};
 use super::schedule::{Kind, Round};
 use crate::host_cluster::HostCluster;
 use crate::interrupt::is_interrupted;
+use crate::process::run_in;
 
 /// Time for the cluster to heal after a round, and at the end. Generous, because this tests whether
 /// everything comes back by itself, not how fast.
@@ -22,6 +23,9 @@ const HEALED_WITHIN: Duration = Duration::from_secs(90);
 /// After this, the simulated operator restarts a server whose disk had failed and that does not end
 /// by itself.
 const OPERATOR_WAITS: Duration = Duration::from_secs(10);
+
+/// More than the free segments of a new storage node hold.
+const BALLAST_MIB: u32 = 256;
 
 /// Threads for registers at each mount.
 const REGISTER_THREADS: u32 = 3;
@@ -211,6 +215,9 @@ impl Runner<'_> {
                     .push(format!("{:>7.1} s  {line}", self.began.elapsed().as_secs_f64()));
                 self.signal(fault.kind);
                 active.insert(at, Active::begin(&mut self.cluster, fault));
+                if round.faults.iter().all(|fault| fault.kind == Kind::Full) {
+                    self.use_up_segments();
+                }
                 self.signal(fault.kind);
             } else if let Some(active) = active.remove(&at) {
                 let struck = active.end(&mut self.cluster);
@@ -227,6 +234,14 @@ impl Runner<'_> {
         if round.heals {
             self.heal(&format!("round {}", self.report.rounds));
         }
+    }
+
+    /// Writes until a node needs more space, because the load alone takes minutes to fill the
+    /// segments that a node has. Only for rounds without other faults, which it would prolong.
+    fn use_up_segments(&self) {
+        let write = format!("dd if=/dev/zero of=ballast bs=1M count={BALLAST_MIB} conv=fsync || true; rm -f ballast");
+        let said = run_in(&self.cluster.mount_points()[0], &write).stderr;
+        self.say(said.lines().next().unwrap_or_default());
     }
 
     /// Call this before and after a power cut.
