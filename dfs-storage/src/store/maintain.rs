@@ -21,7 +21,7 @@ use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, Segme
 use super::index::{Extent, IndexChange, Sealed, SegmentFile};
 use super::log::{Draft, Log, State};
 use super::read::read_extent;
-use super::scan::scan;
+use super::scan::list_chunks;
 use super::segments::{FreeSegment, RESERVE_SEGMENTS, free_header, segment_name};
 use super::types::{MaintainReport, Urgency};
 
@@ -336,24 +336,17 @@ impl Log {
 
     /// Chunks that have records in a segment; `None` if it is damaged.
     fn chunks_in(victim: &Victim) -> Result<Option<BTreeMap<ChunkId, ChainId>>, StoreError> {
-        let mut bytes = vec![0; victim.sealed.end as usize];
-        victim
-            .file
-            .file
-            .read_at(0, &mut bytes)
-            .map_err(|error| StoreError::io(format!("reading {}", segment_name(victim.file.slot)), error))?;
-        let SegmentHeaderRead::Header(header) = SegmentHeader::decode(&bytes[..SEGMENT_HEADER_BYTES]) else {
+        let file = &victim.file;
+        let read = |offset, into: &mut [u8]| {
+            let failed = |error| StoreError::io(format!("reading {}", segment_name(file.slot)), error);
+            file.file.read_at(offset, into).map_err(failed)
+        };
+        let mut bytes = [0; SEGMENT_HEADER_BYTES];
+        read(0, &mut bytes)?;
+        let SegmentHeaderRead::Header(header) = SegmentHeader::decode(&bytes) else {
             return Ok(None);
         };
-        let scanned = scan(&bytes, victim.file.sequence, header.first);
-        let whole = scanned.end == victim.sealed.end && scanned.damage.is_empty();
-        Ok(whole.then(|| {
-            scanned
-                .records
-                .iter()
-                .map(|record| (record.header.chunk, record.header.chain))
-                .collect()
-        }))
+        list_chunks((file.sequence, header.first), victim.sealed.end, read)
     }
 
     /// Empties a segment. Returns whether nothing in it counts any more.

@@ -1,9 +1,16 @@
 //! Scans a segment: finds its records in order, and the places where it is damaged. Pure.
 
+use std::collections::BTreeMap;
+
+use dfs_common::{ChainId, ChunkId};
+
 use super::format::{
     DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RECORD_HEADER_BYTES, Reader, RecordHeader, Sequence, first_rotten,
 };
 use super::index::Entry;
+
+/// [`list_chunks`] reads this much at a time.
+const PIECE_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
 pub(super) struct ScannedRecord {
@@ -89,4 +96,41 @@ pub(super) fn scan(bytes: &[u8], sequence: Sequence, first: Lsn) -> Scan {
         out.end = at as u32;
     }
     out
+}
+
+/// The chunks that have records in a segment whose last record ends at `end`. `None` if a record's
+/// header is damaged. `read` fills a buffer with the bytes at an offset.
+///
+/// It reads in pieces: filling fresh memory for a whole segment can take so long that the node
+/// misses its heartbeats. It reads the payloads too, which brings the segment into the page cache.
+/// When the segment is used again, a write to part of a page would otherwise wait for the disk.
+pub(super) fn list_chunks<E>(
+    (sequence, first): (Sequence, Lsn),
+    end: u32,
+    mut read: impl FnMut(u64, &mut [u8]) -> Result<(), E>,
+) -> Result<Option<BTreeMap<ChunkId, ChainId>>, E> {
+    let (mut at, end, mut expected) = (DATA_START as usize, end as usize, first);
+    let mut chunks = BTreeMap::new();
+    // The buffer has the segment's bytes from `at` on, after `used` bytes of earlier records.
+    let (mut buffer, mut used) = (Vec::new(), 0);
+    while at < end {
+        if let Some((header, _)) = RecordHeader::decode(&buffer[used..], sequence, at as u32) {
+            if header.lsn != expected {
+                return Ok(None);
+            }
+            chunks.insert(header.chunk, header.chain);
+            expected = Lsn(header.lsn.0 + 1);
+            at += header.length_bytes();
+            used += header.length_bytes();
+            continue;
+        }
+        buffer.drain(..std::mem::take(&mut used));
+        let known = buffer.len();
+        if at + known == end {
+            return Ok(None);
+        }
+        buffer.resize((known + PIECE_BYTES).min(end - at), 0);
+        read((at + known) as u64, &mut buffer[known..])?;
+    }
+    Ok((at == end).then_some(chunks))
 }

@@ -6,10 +6,10 @@ use super::*;
 use crate::store::checkpoint::{self, Chunks};
 use crate::store::format::{
     DATA_START, Kind, Lsn, RECORD_HEADER_BYTES, Reader, RecordHeader, SegmentHeader, SegmentState, Sequence,
-    Superblock, Writer, header_checksum,
+    Superblock, Writer, header_checksum, payload_bytes,
 };
 use crate::store::index::{Entry, Extent, Index, Sealed};
-use crate::store::scan::scan;
+use crate::store::scan::{list_chunks, scan};
 
 const PLACE: (Sequence, u32) = (Sequence(9), 4096);
 
@@ -240,4 +240,42 @@ fn checkpoints() {
         index.recount();
         Some(index)
     });
+}
+
+#[test]
+fn the_chunks_of_a_segment_are_listed_piece_by_piece() {
+    let mut bytes = vec![0; DATA_START as usize];
+    let mut starts = Vec::new();
+    let sizes = [vec![1; 100], vec![256; 8], vec![1_024, 1, 15, 16, 256]].concat();
+    for (number, blocks) in (0_u8..).zip(sizes) {
+        let meta = vec![number; blocks as usize * 4];
+        let record = RecordHeader {
+            chunk: chunk(number),
+            lsn: Lsn(77 + u64::from(number)),
+            blocks,
+            ..header(Kind::Write, &meta, payload_bytes(blocks, 100) as u32)
+        };
+        let at = bytes.len();
+        bytes.extend(record.encode(PLACE.0, at as u32, &meta));
+        bytes.extend(meta);
+        bytes.resize(at + record.length_bytes(), 0);
+        starts.push(at);
+    }
+    let list = |bytes: &[u8], first| {
+        let mut read_bytes = 0;
+        let read = |offset, into: &mut [u8]| {
+            read_bytes = into.len().max(read_bytes);
+            into.copy_from_slice(&bytes[offset as usize..][..into.len()]);
+            Ok::<_, ()>(())
+        };
+        let chunks = list_chunks((PLACE.0, first), bytes.len() as u32, read).unwrap();
+        (chunks.map(|chunks| chunks.len()), read_bytes)
+    };
+    let (chunks, read_bytes) = list(&bytes, Lsn(77));
+    assert_eq!(chunks, Some(starts.len()));
+    assert!(read_bytes <= 1 << 20, "{read_bytes} bytes at once");
+    assert_eq!(list(&bytes, Lsn(76)).0, None, "a record is missing");
+    assert_eq!(list(&bytes[..bytes.len() - 64], Lsn(77)).0, None, "the last one is cut");
+    bytes[starts[110] + 20] ^= 1;
+    assert_eq!(list(&bytes, Lsn(77)).0, None, "a header is damaged");
 }
