@@ -20,27 +20,22 @@ use crate::meta::session::Session;
 /// batch: one round of consensus costs about the same for one change as for many.
 const GATHER: Duration = Duration::from_millis(5);
 
-/// While more changes keep arriving, the first one waits for up to this long.
-const GATHER_MAX: Duration = Duration::from_millis(25);
-
 impl Ahead {
     /// Waits for more changes to join the batch, unless a caller waits for the queued ones or the
     /// batch is full.
     async fn gather(&self) {
-        let end = Instant::now() + GATHER_MAX;
+        let end = Instant::now() + GATHER;
         loop {
             let urgent = self.urgent.notified();
-            let (queued, length) = {
+            let (first, length) = {
                 let inner = self.inner.lock();
-                (inner.queued, inner.queue.len())
+                (inner.queued - inner.queue.len() as u64, inner.queue.len())
             };
-            let is_wanted = self.wanted_to.load(Ordering::Acquire) > queued - length as u64;
+            let is_wanted = self.wanted_to.load(Ordering::Acquire) > first;
             if length >= MAX_CHANGES_TOGETHER || is_wanted {
                 return;
             }
-            let until = end.min(Instant::now() + GATHER);
-            let is_over = tokio::time::timeout_at(until, urgent).await.is_err();
-            if is_over && (until == end || self.inner.lock().queued == queued) {
+            if tokio::time::timeout_at(end, urgent).await.is_err() {
                 return;
             }
         }
@@ -180,33 +175,4 @@ const fn is_final(code: ErrorCode) -> bool {
         code,
         ErrorCode::SessionExpired | ErrorCode::BadMessage | ErrorCode::Unauthorized | ErrorCode::Incompatible
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// How long a batch is gathered while a change arrives every 2 ms, `count` times.
-    async fn gathered(count: u32) -> Duration {
-        let ahead = Ahead::new();
-        let start = Instant::now();
-        let arrive = async {
-            for _ in 0..count {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-                ahead.inner.lock().queued += 1;
-            }
-        };
-        let gather = async {
-            ahead.gather().await;
-            start.elapsed()
-        };
-        tokio::join!(arrive, gather).1
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_batch_waits_while_changes_arrive_but_not_for_ever() {
-        assert_eq!(gathered(0).await, GATHER);
-        assert_eq!(gathered(1).await, 2 * GATHER);
-        assert_eq!(gathered(100).await, GATHER_MAX);
-    }
 }
