@@ -236,8 +236,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Writes until a node needs more space, because the load alone takes minutes to fill the
-    /// segments that a node has. Only for rounds without other faults, which it would prolong.
+    /// Writes until a node needs more space, because the load alone does not fill its segments
+    /// during a fault. Only for rounds without other faults, which it would prolong.
     fn use_up_segments(&self) {
         let write = format!("dd if=/dev/zero of=ballast bs=1M count={BALLAST_MIB} conv=fsync || true; rm -f ballast");
         let said = run_in(&self.cluster.mount_points()[0], &write).stderr;
