@@ -529,9 +529,10 @@ pub(crate) struct MountArgs {
     /// Stay in the foreground
     #[arg(long, short)]
     pub(crate) foreground: bool,
-    /// ro, rw, nodev (default), dev, nosuid (default), suid, exec, noexec, atime, noatime, noacl,
-    /// allow_other, noallow_other; read=LEVEL, write=LEVEL (ONE, QUORUM, ALL) or profile=NAME
-    /// override every file's policy (comma-separated)
+    /// ro, rw, nodev (default), dev, nosuid (default), suid, exec, noexec, noatime (default),
+    /// relatime, sync, dirsync, noacl, allow_other, noallow_other; read=LEVEL, write=LEVEL (ONE,
+    /// QUORUM, ALL) or profile=NAME override every file's policy (comma-separated). In fstab, write
+    /// allow_dev and allow_suid for dev and suid
     #[arg(short = 'o', value_name = "OPTIONS", value_delimiter = ',')]
     pub(crate) options: Vec<String>,
     /// Export metrics for Prometheus at this address, as with -o metrics=ADDRESS:PORT

@@ -17,7 +17,9 @@ use dfs_client::{Client, ClientOptions};
 use dfs_common::{Level, Profile, Role, UserId};
 use dfs_crypto::Keyring;
 use dfs_crypto::certificate::Credentials;
-use dfs_fuse::{Checks, IfInUse, MountError, MountOptions, check_mount_point, resolve_mount_point, unmount};
+use dfs_fuse::{
+    AccessTimes, Checks, IfInUse, MountError, MountOptions, check_mount_point, resolve_mount_point, unmount,
+};
 
 use crate::args::{LogArgs, MountArgs, UmountArgs};
 use crate::config::{self, Loaded};
@@ -186,11 +188,13 @@ fn client_credentials(loaded: &Loaded) -> Outcome<Credentials> {
     )))
 }
 
-/// The levels at which a mount reads and writes every file, whatever the file's policy.
+/// The levels at which a mount reads and writes every file, whatever the file's policy, and how
+/// durable its changes of names are.
 #[derive(Clone, Copy, Debug, Default)]
 struct Levels {
     read: Option<Level>,
     write: Option<Level>,
+    syncs_names: bool,
 }
 
 /// This machine's name, for labels.
@@ -221,6 +225,7 @@ fn mount_client(
     options.token = token;
     options.read_level = levels.read;
     options.write_level = levels.write;
+    options.syncs_names = levels.syncs_names;
     Ok(options)
 }
 
@@ -239,7 +244,8 @@ fn mount_options(arguments: &MountArgs, loaded: &Loaded) -> Outcome<(MountOption
         devices: false,
         suid: false,
         exec: true,
-        atime: true,
+        access_times: AccessTimes::Kept,
+        sync: false,
         acl: true,
     };
     let mut levels = Levels::default();
@@ -291,20 +297,24 @@ fn apply_option(options: &mut MountOptions, levels: &mut Levels, option: &str) -
     match option {
         "ro" => options.read_only = true,
         "rw" => options.read_only = false,
-        "dev" => options.devices = true,
+        // mount(8) does not pass `dev` and `suid` on, because they are its own defaults.
+        "dev" | "allow_dev" => options.devices = true,
         "nodev" => options.devices = false,
-        "suid" => options.suid = true,
+        "suid" | "allow_suid" => options.suid = true,
         "nosuid" => options.suid = false,
         "exec" => options.exec = true,
         "noexec" => options.exec = false,
-        "atime" | "strictatime" => options.atime = true,
-        "noatime" => options.atime = false,
+        "atime" | "relatime" | "strictatime" => options.access_times = AccessTimes::Relative,
+        "noatime" => options.access_times = AccessTimes::Kept,
+        "sync" => (options.sync, levels.syncs_names) = (true, true),
+        "async" => options.sync = false,
+        "dirsync" => levels.syncs_names = true,
         "acl" => options.acl = true,
         "noacl" => options.acl = false,
         "allow_other" => options.allow_other = true,
         "noallow_other" => options.allow_other = false,
-        "defaults" | "relatime" | "sync" | "async" | "dirsync" | "auto" | "noauto" | "nofail" | "_netdev" | "user"
-        | "nouser" | "users" | "" => {}
+        "defaults" | "diratime" | "nodiratime" | "lazytime" | "nolazytime" | "auto" | "noauto" | "nofail"
+        | "_netdev" | "user" | "nouser" | "users" | "" => {}
         // Options in fstab that are meant for other programs.
         other if other.starts_with("x-") || other.starts_with("comment=") => {}
         other if other.starts_with(METRICS_OPTION) => {}
@@ -481,7 +491,8 @@ mod tests {
             devices: true,
             suid: true,
             exec: true,
-            atime: true,
+            access_times: AccessTimes::Relative,
+            sync: false,
             acl: true,
         };
         for option in [
@@ -499,7 +510,8 @@ mod tests {
         ] {
             apply_option(&mut options, &mut levels, option).unwrap();
         }
-        assert!(options.read_only && !options.devices && !options.suid && !options.exec && !options.atime);
+        assert!(options.read_only && !options.devices && !options.suid && !options.exec);
+        assert_eq!(options.access_times, AccessTimes::Kept);
         for option in ["colour", "read=TWO", "profile=fast"] {
             let failure = apply_option(&mut options, &mut levels, option).unwrap_err();
             assert_eq!(failure.code, Code::Usage, "{option}");

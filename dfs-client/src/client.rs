@@ -21,7 +21,7 @@ use std::time::Duration;
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::{InodeId, Result};
-use dfs_tasks::trace;
+use dfs_tasks::{Started, trace};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -49,6 +49,7 @@ struct Shared {
     mount: Arc<Mount>,
     leader: Arc<Leader>,
     network: ClientNetwork,
+    syncs_names: bool,
     stop: DropGuard,
     stopped: CancellationToken,
 }
@@ -73,9 +74,12 @@ impl std::fmt::Debug for Client {
 
 /// Runs `work` to its end even if the caller goes away.
 async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
-    tokio::spawn(trace::follow(work))
-        .await
-        .unwrap_or_else(|error| Err(Reason::TaskDied { whose: "a", error }.into()))
+    match dfs_tasks::start(trace::follow(work)) {
+        Started::Done(outcome) => outcome,
+        Started::Waiting(task) => task
+            .await
+            .unwrap_or_else(|error| Err(Reason::TaskDied { whose: "a", error }.into())),
+    }
 }
 
 impl Client {
@@ -98,7 +102,12 @@ impl Client {
     }
 
     async fn change(&self, caller: Caller, op: NamespaceOp) -> Result<NamespaceChange> {
-        self.mount().session.change(caller, op, self.mount().deadline()).await
+        let (session, deadline) = (&self.mount().session, self.mount().deadline());
+        let change = session.change(caller, op, deadline).await?;
+        if self.shared.syncs_names {
+            session.wait_reported(deadline).await?;
+        }
+        Ok(change)
     }
 
     async fn entry(&self, caller: Caller, op: NamespaceOp) -> Result<Attributes> {

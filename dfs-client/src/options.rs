@@ -59,6 +59,8 @@ pub struct ClientOptions {
     /// Whether this mount resolves conflicts in files whose policy keeps both versions, by making a
     /// second file. Every mount that may write does.
     pub keeps_both: bool,
+    /// Whether a change of names returns only when the metadata group has it (`dirsync`).
+    pub syncs_names: bool,
 }
 
 impl ClientOptions {
@@ -80,6 +82,7 @@ impl ClientOptions {
             read_level: None,
             write_level: None,
             keeps_both: false,
+            syncs_names: false,
         }
     }
 }

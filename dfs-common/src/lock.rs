@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::SessionId;
 
 /// Most locks that one file can have, over all owners. Acquiring another one fails with `ENOLCK`.
-pub const MAX_FILE_LOCKS: usize = 1_024;
+pub const MAX_FILE_LOCKS: usize = 4_096;
 
 /// Most files that one session can have locks on or delegations for. Acquiring a lock on another
 /// one fails with `ENOLCK`.

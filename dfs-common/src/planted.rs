@@ -1,29 +1,25 @@
 //! Known bugs that can be planted on purpose, to check that the tests find them: the simulator
-//! finds those in the cores, the client's model test those in the client.
+//! finds those in the cores, the client's model test those in the client, and the simulator of
+//! mounts those in leases.
 //!
-//! Only the builds of these two tests enable the feature `planted`. Without it [`is`] is a constant
+//! Only the builds of these tests enable the feature `planted`. Without it [`is`] is a constant
 //! `false` and the compiler removes every planted bug, so no shipped program contains one.
 
 macro_rules! bugs {
-    ($cores:ident { $($bug:ident = $name:literal;)* } $client:ident { $($of_client:ident = $named:literal;)* }) => {
+    ($($(#[$about:meta])* $group:ident { $($bug:ident = $name:literal;)* })*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum Bug {
-            $($bug,)*
-            $($of_client,)*
+            $($($bug,)*)*
         }
 
         impl Bug {
-            /// Bugs in the cores of the servers.
-            pub const $cores: &'static [Self] = &[$(Self::$bug),*];
-            /// Bugs in the client.
-            pub const $client: &'static [Self] = &[$(Self::$of_client),*];
+            $($(#[$about])* pub const $group: &'static [Self] = &[$(Self::$bug),*];)*
 
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
-                    $(Self::$bug => $name,)*
-                    $(Self::$of_client => $named,)*
+                    $($(Self::$bug => $name,)*)*
                 }
             }
         }
@@ -31,6 +27,7 @@ macro_rules! bugs {
 }
 
 bugs! {
+    /// Bugs in the cores of the servers.
     EVERY {
         SkipFsync = "an fsync is skipped";
         FsyncRetried = "fsync is retried after EIO, and its success is believed";
@@ -83,6 +80,7 @@ bugs! {
         NameDedupeForgets = "the answer to a metadata change is not remembered";
         SnapshotWithoutDedupe = "a snapshot lacks the remembered answers";
     }
+    /// Bugs in the client.
     CLIENT {
         LaterLengthDropped = "a commit also clears lengths that were written after it began";
         LengthUnreported = "the length after a write is not reported";
@@ -99,6 +97,28 @@ bugs! {
         LeaseUnheeded = "an evicted mount continues";
         ArrivalUnwaited = "fsync does not wait for writes in flight";
         HoleRefilled = "what was written before a hole was punched is sent again over it";
+    }
+    /// Bugs in leases, at the leader or in a mount.
+    LEASES {
+        RecallIgnored = "a mount confirms a recall and keeps what it has cached";
+        RecallUnwaited = "a change does not wait for its recalls";
+        CrossedAnswerCached = "an answer that crossed a recall is cached";
+        ExceptionIgnored = "an inode that was not leased is cached";
+        GrantDuringChange = "an inode is leased while a change of it waits";
+        CacheOutlivesRun = "the cache is kept under a new leader";
+        ExpiredCacheAnswers = "the cache answers after its leases have expired";
+        RenewedByAnswer = "leases count from the answer, not from the request";
+        OwnNameKept = "a mount keeps a name that it has changed itself";
+        OwnListingKept = "a mount keeps the listing of a directory that it has changed";
+        NewLeaderHurries = "a new leader does not wait for the mounts";
+        SilenceTooShort = "the leader ignores leases before they have expired";
+        SilenceEndless = "a silent mount keeps others waiting until its session ends";
+        ReadPassesWriter = "a read does not wait for buffered writes";
+        TwoWriters = "a write lease is granted while another mount has it";
+        ReturnedUnflushed = "a write lease is returned before the buffer is sent";
+        LeasesUnnamed = "a mount does not name its write leases to a new leader";
+        OvertakenSent = "appends are sent although another mount has extended the file";
+        PlaceCheckedOnce = "an append in progress is not checked again when its lease expires";
     }
 }
 

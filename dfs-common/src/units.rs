@@ -37,8 +37,8 @@ pub const SYMLINK_MAX_BYTES: usize = 4095;
 pub const XATTR_VALUE_MAX_BYTES: usize = 65536;
 pub const XATTR_NAME_MAX_BYTES: usize = 255;
 
-/// Limit for all xattr names and values of one inode together; keeps `listxattr` within its 64 KiB.
-pub const XATTR_LIST_MAX_BYTES: usize = 65536;
+/// Names and values of one inode together: the largest value fits beside some small ones.
+pub const XATTR_LIST_MAX_BYTES: usize = 68 << 10;
 
 /// `LINK_MAX` of ext4.
 pub const LINK_MAX: u32 = 65000;

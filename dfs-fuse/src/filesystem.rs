@@ -20,11 +20,13 @@ use fuser::{
 };
 use tokio::runtime::Handle;
 
+use crate::access_times::AccessTimes;
 use crate::capabilities::{self, AccessLists};
 use crate::convert::{self, Creation};
 use crate::handlers::{Asker, Handlers};
 use crate::locks::Lock;
 use crate::stat::StatReply;
+use crate::transfer::Transfer;
 
 #[derive(Debug)]
 pub(crate) struct Adapter {
@@ -34,11 +36,11 @@ pub(crate) struct Adapter {
 }
 
 impl Adapter {
-    pub(crate) fn new(client: Client, runtime: Handle, lists: AccessLists) -> Self {
+    pub(crate) fn new(client: Client, runtime: Handle, lists: AccessLists, times: AccessTimes) -> Self {
         Self {
             lists,
             root: client.root(),
-            handlers: Handlers::new(client, runtime, lists),
+            handlers: Handlers::new(client, runtime, lists, times),
         }
     }
 
@@ -214,13 +216,19 @@ impl Filesystem for Adapter {
         handle: FileHandle,
         offset: u64,
         size: u32,
-        _flags: OpenFlags,
+        flags: OpenFlags,
         lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
         let (inode, handle) = (self.inode(inode), convert::handle(handle));
-        self.handlers
-            .read(request, inode, handle, (offset, size), lock_owner, reply);
+        self.handlers.read(
+            request,
+            inode,
+            handle,
+            (offset, size),
+            Transfer::new(flags, lock_owner),
+            reply,
+        );
     }
 
     fn write(
@@ -231,13 +239,13 @@ impl Filesystem for Adapter {
         offset: u64,
         data: &[u8],
         write_flags: WriteFlags,
-        _flags: OpenFlags,
-        _lock_owner: Option<LockOwner>,
+        flags: OpenFlags,
+        lock_owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         let (inode, handle) = (self.inode(inode), convert::handle(handle));
-        self.handlers
-            .write(request, inode, handle, (offset, data), write_flags, reply);
+        let how = (write_flags, Transfer::new(flags, lock_owner));
+        self.handlers.write(request, inode, handle, (offset, data), how, reply);
     }
 
     /// No ioctl is supported. Programs try those of terminals on regular files.

@@ -5,6 +5,7 @@
 //! the cluster; a request whose process was killed is answered at once, so that the process can
 //! exit.
 
+mod access_times;
 mod capabilities;
 mod convert;
 mod directory;
@@ -22,7 +23,9 @@ mod recent;
 mod requests;
 mod signals;
 mod stat;
+mod transfer;
 
+pub use access_times::AccessTimes;
 pub use mount::{
     Checks, Connection, IfInUse, MountError, MountOptions, Mounted, check_mount_point, mount, resolve_mount_point,
     unmount,

@@ -23,15 +23,11 @@ use rustix::mount::{MountFlags, UnmountFlags};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use crate::access_times::AccessTimes;
 use crate::capabilities::AccessLists;
 use crate::filesystem::Adapter;
 use crate::kernel::Device;
 use crate::mounts::{self, FILE_SYSTEM_TYPE};
-
-/// Threads that read requests from the kernel. They only pass them on, so two are enough, and fewer
-/// threads have warmer caches. Each has a buffer of 16 MiB from fuser, but touches only as much of
-/// it as the largest request needs.
-const FUSE_THREADS: usize = 2;
 
 /// Window of sequential read-ahead. The kernel starts every FUSE mount with 128 KiB, which keeps
 /// one small request in flight; this window keeps several requests of 1 MiB in flight.
@@ -53,10 +49,22 @@ pub struct MountOptions {
     pub devices: bool,
     pub suid: bool,
     pub exec: bool,
-    pub atime: bool,
+    /// Only a host that may write changes access times.
+    pub access_times: AccessTimes,
+    /// Whether every write is synced, as with `O_SYNC`.
+    pub sync: bool,
     /// Whether the kernel obeys access control lists. It asks for the list of each file that it
     /// shows or checks, which `ls -l` notices.
     pub acl: bool,
+}
+
+impl MountOptions {
+    fn times(&self) -> AccessTimes {
+        if self.read_only || self.checks == Checks::Cluster {
+            return AccessTimes::Kept;
+        }
+        self.access_times
+    }
 }
 
 /// Who checks what local users may do.
@@ -208,8 +216,8 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
     } else {
         AccessLists::Absent
     };
-    let adapter = Adapter::new(client.clone(), runtime.clone(), lists);
-    let config = session_config(options);
+    let adapter = Adapter::new(client.clone(), runtime.clone(), lists, options.times());
+    let config = session_config(options, runtime.metrics().num_workers());
     let is_root = rustix::process::geteuid().is_root();
     // Without a server the mount point would only give errors. A session of another user than root
     // unmounts by itself.
@@ -251,9 +259,11 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
     })
 }
 
-fn session_config(options: &MountOptions) -> Config {
+/// The `threads` read the kernel's requests and answer those that need no other machine. Each has a
+/// buffer of 16 MiB from fuser, but touches only as much of it as the largest request needs.
+fn session_config(options: &MountOptions, threads: usize) -> Config {
     let mut config = Config::default();
-    config.n_threads = Some(FUSE_THREADS);
+    config.n_threads = Some(threads);
     config.clone_fd = true;
     config.acl = if options.allow_other {
         SessionACL::All
@@ -268,7 +278,12 @@ fn session_config(options: &MountOptions) -> Config {
         either(options.devices, MountOption::Dev, MountOption::NoDev),
         either(options.suid, MountOption::Suid, MountOption::NoSuid),
         either(options.exec, MountOption::Exec, MountOption::NoExec),
-        either(options.atime, MountOption::Atime, MountOption::NoAtime),
+        either(
+            options.times() == AccessTimes::Kept,
+            MountOption::NoAtime,
+            MountOption::Atime,
+        ),
+        either(options.sync, MountOption::Sync, MountOption::Async),
     ];
     if options.checks == Checks::Kernel {
         config.mount_options.push(MountOption::DefaultPermissions);
@@ -292,7 +307,8 @@ fn mount_as_root(options: &MountOptions) -> Result<OwnedFd, MountError> {
         (!options.devices, MountFlags::NODEV),
         (!options.suid, MountFlags::NOSUID),
         (!options.exec, MountFlags::NOEXEC),
-        (!options.atime, MountFlags::NOATIME),
+        (options.times() == AccessTimes::Kept, MountFlags::NOATIME),
+        (options.sync, MountFlags::SYNCHRONOUS),
     ] {
         if set {
             flags |= flag;
@@ -506,7 +522,8 @@ mod tests {
             devices: false,
             suid: false,
             exec: true,
-            atime: true,
+            access_times: AccessTimes::Kept,
+            sync: false,
             acl: true,
         };
         let given = kernel_options(7, 0o040_755, &options(true, Checks::Kernel));

@@ -12,6 +12,8 @@ use dfs_common::wire::namespace::{Attributes, Caller, FileKind, SetAttributes};
 use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
 use parking_lot::Mutex;
 
+use crate::groups;
+
 /// The caller that removes privileges: a file loses its setuid bit even if the writer does not own
 /// it.
 const SYSTEM: Caller = Caller { uid: 0, gid: 0 };
@@ -46,7 +48,7 @@ impl PrivilegedFiles {
     /// Remembers what these attributes show.
     pub(crate) fn note(&self, attributes: &Attributes) {
         let mut files = self.with_set_id.lock();
-        if without_privileges(attributes).is_none() {
+        if without_privileges(attributes, Membership::Outsider).is_none() {
             files.remove(&attributes.inode);
             return;
         }
@@ -80,9 +82,14 @@ impl PrivilegedFiles {
     }
 
     /// Clears setuid and setgid, as a write by an unprivileged process must.
-    pub(crate) async fn clear(&self, client: &Client, inode: InodeId) -> Result<()> {
+    pub(crate) async fn clear(&self, client: &Client, inode: InodeId, (caller, thread): (Caller, u32)) -> Result<()> {
         let attributes = client.attributes(inode).await?;
-        let Some(mode) = without_privileges(&attributes) else {
+        let membership = if caller.gid == attributes.gid || groups::contains(thread, attributes.gid) {
+            Membership::Member
+        } else {
+            Membership::Outsider
+        };
+        let Some(mode) = without_privileges(&attributes, membership) else {
             self.note(&attributes);
             return Ok(());
         };
@@ -110,15 +117,22 @@ pub(crate) async fn remove_capability(client: &Client, inode: InodeId) -> Result
     }
 }
 
-/// The mode without setuid and setgid; `None` if a write changes nothing. Setgid without
-/// group execute means mandatory locking, not privilege, and stays.
-fn without_privileges(attributes: &Attributes) -> Option<u32> {
+/// Whether a writer is in the file's group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Membership {
+    Member,
+    Outsider,
+}
+
+/// The mode without setuid and setgid; `None` if a write changes nothing. Setgid without group
+/// execute is no privilege, so it stays if the writer could have set it.
+fn without_privileges(attributes: &Attributes, writer: Membership) -> Option<u32> {
     if attributes.kind != FileKind::Regular {
         return None;
     }
     let mode = attributes.mode & 0o7777;
     let mut cleared = mode & !libc::S_ISUID;
-    if mode & libc::S_IXGRP != 0 {
+    if mode & libc::S_IXGRP != 0 || writer == Membership::Outsider {
         cleared &= !libc::S_ISGID;
     }
     (cleared != mode).then_some(cleared)
@@ -154,14 +168,16 @@ mod tests {
 
     #[test]
     fn what_a_write_takes_away() {
-        let after = |mode| without_privileges(&file(FileKind::Regular, mode));
+        let after = |mode| without_privileges(&file(FileKind::Regular, mode), Membership::Member);
         assert_eq!(after(0o4755), Some(0o755));
         assert_eq!(after(0o2755), Some(0o755));
         assert_eq!(after(0o6755), Some(0o755));
         assert_eq!(after(0o2745), None, "setgid without group execute stays");
         assert_eq!(after(0o6745), Some(0o2745));
         assert_eq!(after(0o1755), None);
-        assert_eq!(without_privileges(&file(FileKind::Directory, 0o2775)), None);
+        let by_outsider = |kind, mode| without_privileges(&file(kind, mode), Membership::Outsider);
+        assert_eq!(by_outsider(FileKind::Regular, 0o2745), Some(0o745));
+        assert_eq!(by_outsider(FileKind::Directory, 0o2775), None);
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Runs requests concurrently. Each is a task of the runtime, their number is bounded, and each is
-//! answered.
+//! Runs requests concurrently. Each begins on its FUSE thread, and becomes a task of the runtime
+//! when it has to wait. Their number is bounded, and each is answered.
 
 use std::future::Future;
 use std::pin::pin;
@@ -102,6 +102,8 @@ impl Requests {
         U: FnOnce(T) -> F + Send + 'static,
         F: Future<Output = ()> + Send,
     {
+        // Every future that wraps this one would otherwise copy its kilobytes.
+        let work = Box::pin(work);
         let timed = subject.operation.class().map(|class| MOUNT.begin(class));
         let Some(slot) = self.slot() else {
             return answer(Err(Errno::EIO));
@@ -117,7 +119,7 @@ impl Requests {
             }
             answer(result);
         };
-        self.runtime.spawn(trace::serve(trace::draw(), async move {
+        self.start(async move {
             let _slot = slot;
             let begun = Instant::now();
             let mut work = pin!(contained(work));
@@ -141,7 +143,7 @@ impl Requests {
                     }
                 }
             }
-        }));
+        });
     }
 
     /// Runs work that may wait as long as its caller does. It takes none of the slots that bound
@@ -161,7 +163,7 @@ impl Requests {
         self.recent.take(subject.thread, None);
         let stop = CancellationToken::new();
         let work = work(stop.clone());
-        self.runtime.spawn(trace::serve(trace::draw(), async move {
+        self.start(async move {
             let _waiter = waiter;
             let mut work = pin!(contained(work));
             let result = tokio::select! {
@@ -173,7 +175,20 @@ impl Requests {
                 }
             };
             answer(result.map_err(|error| report(subject, &error)));
-        }));
+        });
+    }
+
+    /// Works on the FUSE thread for as long as that needs no waiting.
+    fn start(&self, work: impl Future<Output = ()> + Send + 'static) {
+        // A panic must not end the FUSE thread. fuser answers a request whose reply is dropped.
+        let work = trace::serve(
+            trace::draw(),
+            contained(async {
+                work.await;
+                Ok(())
+            }),
+        );
+        let _ = self.within(|| dfs_tasks::start(work));
     }
 
     /// Answers on the FUSE thread, for work that did not have to wait.

@@ -12,12 +12,14 @@
 //! - Every panic is logged, and `dfs health detail` shows those of the last hour ([`recent`]).
 
 mod contained;
+mod eager;
 mod keep;
 mod on_request;
 mod panics;
 pub mod trace;
 
 pub use contained::{contained, tolerated};
+pub use eager::{Started, start};
 pub use keep::keep;
 pub use on_request::panic_if_requested;
 pub use panics::{recent, restore, saved, watch};

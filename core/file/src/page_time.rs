@@ -4,6 +4,11 @@
 //! the mtime is not the one that it has. No program sees that answer. After this mount's own writes
 //! the pages are valid, so the answer is the mtime that the kernel has already. After a change by
 //! others, it is one that no file ever had.
+//!
+//! That is not enough for two readers at once: the kernel ignores an answer if it has taken in
+//! another one since it asked, and its reader goes on. So the mount also has the pages dropped
+//! before it answers. That makes the kernel ignore the answer too, and is therefore not done while
+//! the answer may bring a new length.
 
 use dfs_common::Timestamp;
 
@@ -20,6 +25,10 @@ pub struct PageTime {
     answers: i64,
     /// Until then, other readers may still be dropping the pages.
     dropping_until_ms: u64,
+    /// How many changes by others there were when the pages were dropped last.
+    dropped: u64,
+    /// The length in the last answer, and until when the kernel may not have it.
+    length: Option<(u64, u64)>,
 }
 
 /// When this mount last wrote to the file.
@@ -53,6 +62,26 @@ impl PageTime {
         std::mem::replace(&mut self.is_seen, false)
     }
 
+    /// Whether the mount has to drop the pages before the kernel may rely on an answer with this
+    /// length.
+    pub fn needs_drop(&mut self, now_ms: u64, length_bytes: u64, foreign: u64) -> bool {
+        self.length = self.length.filter(|(known, _)| *known == length_bytes);
+        let (_, new_until_ms) = self.length.get_or_insert((length_bytes, now_ms + DROPPING_MS));
+        if now_ms < *new_until_ms {
+            self.dropped(foreign);
+        }
+        !self.has_dropped(foreign)
+    }
+
+    /// The kernel has no pages from before this many changes by others.
+    pub fn dropped(&mut self, foreign: u64) {
+        self.dropped = self.dropped.max(foreign);
+    }
+
+    pub const fn has_dropped(&self, foreign: u64) -> bool {
+        self.dropped >= foreign
+    }
+
     /// The answer to the kernel. `None`: the true mtime, which it may also show to programs.
     pub fn answer(&mut self, now_ms: u64, mtime: Timestamp, foreign: u64, writes: Writes) -> Option<Timestamp> {
         let kernel_mtime = self.kernel_mtime?;
@@ -81,6 +110,18 @@ mod tests {
 
     const fn at(nanos: i64) -> Timestamp {
         Timestamp::from_nanos(nanos)
+    }
+
+    #[test]
+    fn the_mount_drops_the_pages_unless_the_length_is_new() {
+        let mut pages = PageTime::default();
+        assert!(!pages.needs_drop(0, 10, 1), "the kernel may not have this length");
+        assert!(!pages.needs_drop(DROPPING_MS, 10, 1));
+        assert!(pages.needs_drop(DROPPING_MS, 10, 2) && pages.needs_drop(DROPPING_MS, 10, 2));
+        pages.dropped(2);
+        assert!(!pages.needs_drop(DROPPING_MS, 10, 2));
+        assert!(!pages.needs_drop(DROPPING_MS, 11, 3));
+        assert!(pages.needs_drop(2 * DROPPING_MS, 11, 4));
     }
 
     #[test]

@@ -9,6 +9,7 @@
 use std::cmp::Ordering;
 use std::num::NonZeroUsize;
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{Grant, LeaseRun, Recalls};
 use dfs_common::wire::namespace::{
     Attributes, DirectoryEntry, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
@@ -124,13 +125,15 @@ impl NamespaceCache {
         let heard = match recalls.run.cmp(&self.run) {
             Ordering::Less => return RunHeard::Former,
             Ordering::Equal => {
-                for inode in &recalls.inodes {
+                for inode in recalls.inodes.iter().filter(|_| !planted::is(Bug::RecallIgnored)) {
                     self.known.pop(inode);
                 }
                 RunHeard::Same
             }
             Ordering::Greater => {
-                self.clear();
+                if !planted::is(Bug::CacheOutlivesRun) {
+                    self.clear();
+                }
                 self.run = recalls.run;
                 RunHeard::Next
             }
@@ -155,7 +158,7 @@ impl NamespaceCache {
     }
 
     fn allows(&self, grant: &Grant) -> bool {
-        grant.run == self.run && grant.recalls >= self.recalls
+        grant.run == self.run && (grant.recalls >= self.recalls || planted::is(Bug::CrossedAnswerCached))
     }
 
     /// Caches answers to questions. `is_held`: inodes that this mount changes by itself, without
@@ -170,7 +173,8 @@ impl NamespaceCache {
         if !self.allows(grant) {
             return;
         }
-        let may = |inode: InodeId| !grant.except.contains(&inode) && !is_held(inode);
+        let is_granted = |inode| !grant.except.contains(&inode) || planted::is(Bug::ExceptionIgnored);
+        let may = |inode: InodeId| is_granted(inode) && !is_held(inode);
         for (read, answer) in answers {
             match (read, answer) {
                 (NamespaceRead::Lookup { parent, name }, Ok(NamespaceAnswer::Attributes(attributes))) => {
@@ -270,8 +274,12 @@ impl NamespaceCache {
         is_held: impl Fn(InodeId) -> bool,
     ) {
         for (parent, name) in op.names() {
-            self.names.pop(&(parent, name.clone()));
-            self.listings.forget(parent);
+            if !planted::is(Bug::OwnNameKept) {
+                self.names.pop(&(parent, name.clone()));
+            }
+            if !planted::is(Bug::OwnListingKept) {
+                self.listings.forget(parent);
+            }
         }
         let mut touched: Vec<InodeId> = op.parents().chain(op.subject()).collect();
         let Some(answer) = answer else {
@@ -374,6 +382,12 @@ impl NamespaceCache {
     #[must_use]
     pub fn child(&self, parent: InodeId, name: &ValidName) -> Option<InodeId> {
         self.name(parent, name)?.inode
+    }
+
+    /// Whether the cache knows that a name does not exist.
+    #[must_use]
+    pub fn lacks(&self, parent: InodeId, name: &ValidName) -> bool {
+        self.name(parent, name).is_some_and(|name| name.inode.is_none())
     }
 
     /// The answer to this question, if it is in the cache.

@@ -13,6 +13,7 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroUsize;
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{
     Grant, GrantNumber, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteRecall,
 };
@@ -102,6 +103,15 @@ struct Recall {
 impl Holder {
     const fn wanted_run(&self) -> u64 {
         self.run + self.is_full as u64
+    }
+
+    /// When its leases are over, unless it is answered again.
+    fn over_ms(&self) -> u64 {
+        match () {
+            () if planted::is(Bug::SilenceTooShort) => self.answered_ms + LEASE_MS / 3,
+            () if planted::is(Bug::SilenceEndless) => self.answered_ms + SESSION_LEASE_MS,
+            () => self.answered_ms + LEASE_OVER_MS,
+        }
     }
 
     /// Begins the next run: none of its leases counts any more.
@@ -207,6 +217,9 @@ pub struct LeaseTable {
     /// Sessions that lost leases of an earlier term or a hold without returning them, and until
     /// when they may still have writes on their way. Nobody knows to which files.
     lapsed: BTreeMap<SessionId, u64>,
+    /// Sessions that could not keep their write leases from an earlier term. They lapse with the
+    /// next grant.
+    unkept: BTreeSet<SessionId>,
     /// Files that got a new truncation epoch after the last session had lapsed.
     fenced: BTreeSet<InodeId>,
     /// The last grant of write leases.
@@ -220,7 +233,10 @@ impl LeaseTable {
         Self {
             term,
             earlier_until_ms: now_ms + LEASE_OVER_MS,
-            unheard: live.into_iter().collect(),
+            unheard: live
+                .into_iter()
+                .filter(|_| !planted::is(Bug::NewLeaderHurries))
+                .collect(),
             sessions: BTreeMap::new(),
             inodes: BTreeMap::new(),
             changes: RecentChanges::default(),
@@ -229,6 +245,7 @@ impl LeaseTable {
             swept_ms: 0,
             forgotten: 0,
             lapsed: BTreeMap::new(),
+            unkept: BTreeSet::new(),
             fenced: BTreeSet::new(),
             last_grant: KEPT,
         }
@@ -399,7 +416,7 @@ impl LeaseTable {
         let mut except = Vec::new();
         for inode in inodes {
             let leased = self.inodes.entry(inode).or_default();
-            let is_busy = leased.changes + leased.write_requests > 0
+            let is_busy = (leased.changes + leased.write_requests > 0 && !planted::is(Bug::GrantDuringChange))
                 || leased.writer.is_some_and(|writer| writer.session != session)
                 || leased.cooling_until_ms > now_ms
                 || self.changes.changed_since(since.mark, inode);
@@ -552,13 +569,15 @@ impl LeaseTable {
                 wait.overdue.push(writer.session);
             }
             let leases = leased.leases.iter().filter(|_| claim.access != Access::Read);
+            let leases = leases.filter(|_| !planted::is(Bug::RecallUnwaited));
             let leases = leases.map(|lease| (lease.session, lease.run));
             let writer = leased.writer.map(|writer| (writer.session, writer.run));
+            let writer = writer.filter(|_| claim.access != Access::Write || !planted::is(Bug::TwoWriters));
             for (session, run) in leases.chain(writer).filter(|&(session, _)| session != claim.by) {
                 let Some(holder) = self.sessions.get(&session).filter(|holder| holder.run == run) else {
                     continue;
                 };
-                match (holder.answered_ms + LEASE_OVER_MS).saturating_sub(now_ms) {
+                match holder.over_ms().saturating_sub(now_ms) {
                     0 if wait.silent.contains(&session) => {}
                     0 => wait.silent.push(session),
                     left_ms => wait.longest_ms = wait.longest_ms.max(Some(left_ms)),

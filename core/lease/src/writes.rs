@@ -19,6 +19,9 @@ enum Stage {
     Paused,
     /// The leader wants it back. What is buffered is on its way.
     Returning,
+    /// It has expired, so the mount has to check what others have done. A new leader is still told
+    /// of it, and makes others wait for what is buffered.
+    Expired,
 }
 
 /// The files that a mount may write to without sending each write; see the crate.
@@ -40,7 +43,20 @@ impl WriteLeases {
     /// Whether nobody else can have used the file since this mount buffered writes to it.
     #[must_use]
     pub fn covers(&self, inode: InodeId) -> bool {
+        let stage = self.files.get(&inode).map(|(_, stage)| *stage);
+        stage.is_some_and(|stage| !matches!(stage, Stage::New | Stage::Expired))
+    }
+
+    /// Whether writes may have been buffered under a lease on this file.
+    #[must_use]
+    pub fn was_used(&self, inode: InodeId) -> bool {
         self.files.get(&inode).is_some_and(|(_, stage)| *stage != Stage::New)
+    }
+
+    /// The leases have expired before the next run could begin.
+    pub fn expire(&mut self) {
+        self.files.retain(|_, (_, stage)| *stage != Stage::New);
+        self.files.values_mut().for_each(|(_, stage)| *stage = Stage::Expired);
     }
 
     /// The leader has granted these.
@@ -63,7 +79,7 @@ impl WriteLeases {
     fn proceed(&mut self, inode: InodeId, grant: GrantNumber, to: Stage) {
         if let Some((known, stage)) = self.files.get_mut(&inode)
             && *known == grant
-            && *stage != Stage::Returning
+            && !matches!(stage, Stage::Returning | Stage::Expired)
         {
             *stage = to;
         }
@@ -78,6 +94,7 @@ impl WriteLeases {
                 self.files.remove(&inode);
                 false
             }
+            Some((_, Stage::Expired)) => true,
             Some((_, stage)) => {
                 *stage = Stage::Returning;
                 true
@@ -98,7 +115,9 @@ impl WriteLeases {
         let idle = self.files.iter_mut().filter(|&(&inode, _)| !is_used(inode));
         idle.take(most)
             .map(|(&inode, (grant, stage))| {
-                *stage = Stage::Returning;
+                if *stage != Stage::Expired {
+                    *stage = Stage::Returning;
+                }
                 (inode, *grant)
             })
             .collect()
@@ -111,7 +130,7 @@ impl WriteLeases {
         for (grant, stage) in self.files.values_mut() {
             // The next run may recall a lease before this mount knows that it goes on.
             *grant = KEPT;
-            if *stage != Stage::Returning {
+            if !matches!(stage, Stage::Returning | Stage::Expired) {
                 *stage = Stage::Paused;
             }
         }

@@ -768,10 +768,7 @@ fn extended_attributes() {
         bench.set_xattr(file, "user.k", &huge, either),
         Err(ErrorCode::ArgumentTooBig)
     );
-    assert_eq!(
-        bench.set_xattr(file, "user.k", &huge[1..], either),
-        Err(ErrorCode::NoSpace)
-    );
+    bench.set_xattr(file, "user.k", &huge[1..], either).unwrap();
     let big = &huge[..40_000];
     bench.set_xattr(file, "user.k", big, either).unwrap();
     bench.set_xattr(file, "user.k", big, either).unwrap();

@@ -95,6 +95,7 @@ impl Client {
                 mount,
                 leader,
                 network,
+                syncs_names: options.syncs_names,
                 stopped: stop.clone(),
                 stop: stop.clone().drop_guard(),
             }),

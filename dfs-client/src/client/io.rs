@@ -52,6 +52,11 @@ impl Client {
         self.write_from(handle, (offset, &data), Origin::Call).await
     }
 
+    /// Like [`Client::write`], at `offset` even if the handle was opened for appending.
+    pub async fn write_at(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {
+        self.write_from(handle, (offset, &data), Origin::CallAtOffset).await
+    }
+
     /// Writes back pages that a program has changed through a memory mapping. Bytes that the
     /// program has not changed do not replace what other mounts have written there.
     pub async fn write_mapped(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {

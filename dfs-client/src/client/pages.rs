@@ -22,6 +22,28 @@ impl Client {
         }
     }
 
+    /// Whether the kernel may have pages of this file from before a change by another mount. It
+    /// must not keep the attributes then, nor get them for its pages before
+    /// [`Client::drop_outdated_pages`].
+    #[must_use]
+    pub fn has_outdated_pages(&self, attributes: &Attributes) -> bool {
+        let is_file = attributes.kind == FileKind::Regular;
+        let Some(file) = is_file.then(|| self.mount().open_file(attributes.inode)).flatten() else {
+            return false;
+        };
+        let (now_ms, mut inner) = (self.mount().now_ms(), file.inner.lock());
+        let foreign = inner.foreign;
+        inner.page_time.needs_drop(now_ms, attributes.length_bytes, foreign)
+    }
+
+    pub async fn drop_outdated_pages(&self, attributes: &Attributes) {
+        if self.has_outdated_pages(attributes)
+            && let Some(file) = self.mount().open_file(attributes.inode)
+        {
+            self.mount().drop_outdated_pages(&file).await;
+        }
+    }
+
     /// The kernel asks for attributes only to check its pages. Changes the mtime accordingly, and
     /// returns whether it did. No program may see them then.
     pub fn answers_for_pages(&self, attributes: &mut Attributes) -> bool {

@@ -10,8 +10,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{LeaseRun, WRITE_LEASES_TOGETHER, WriteGrant, WriteRecall};
-use dfs_common::{Error, InodeId, Result};
+use dfs_common::{Error, ErrorCode, InodeId, Result};
 use dfs_file::dirty::Slab;
 use dfs_file::write_state::{Alone, Need, Overtaken, Tenure};
 use tokio::sync::MutexGuard;
@@ -19,8 +20,7 @@ use tokio::time::Instant;
 
 use super::reason::Reason;
 use super::state::{Cover, FileState};
-use super::truncate::LOOK_EVERY;
-use super::waiting::timeout;
+use super::waiting::{LOOK_EVERY, timeout};
 use crate::mount::Mount;
 
 /// Another mount waits at most this long for the writes that are buffered here. After that, it sees
@@ -76,7 +76,7 @@ impl Mount {
         };
         match self.lease(file, until).await {
             Ok(cover) => Ok(cover),
-            Err(error) if need == Need::Certain => Err(error),
+            Err(error) if need == Need::Certain || error.code == ErrorCode::SessionExpired => Err(error),
             Err(error) => {
                 tracing::info!(inode = file.inode.0, "other mounts may see this write late: {error}");
                 if !self.session.note_leader_away() {
@@ -123,18 +123,25 @@ impl Mount {
         alone.is_none_or(|alone| end <= alone.length_bytes)
     }
 
+    /// Whether the slab lies where it belongs. That can change whenever its sender waits.
+    pub(super) fn is_in_place(&self, file: &FileState, slab: &Slab) -> bool {
+        // In this order: a task that gets the lease back marks lost writes before it is covered.
+        (Self::is_within(file, slab.end()) || self.session.covers(file.inode)) && !is_lost(file, slab)
+    }
+
     /// Called before a slab is sent. If it extends the file and the lease has expired since it was
     /// written, checks that no other mount has changed the file's length. Waits for the metadata
     /// group as long as the session lives.
     pub(super) async fn check_end(self: &Arc<Self>, file: &Arc<FileState>, slab: &Slab) -> Result<()> {
         let mut progress = file.progress.subscribe();
         loop {
+            if self.is_in_place(file, slab) {
+                return Ok(());
+            }
             if is_lost(file, slab) {
                 return Err(overtaken(file));
             }
-            if Self::is_within(file, slab.end()) || self.session.covers(file.inode) {
-                return Ok(());
-            }
+            self.check_session(file)?;
             tokio::select! {
                 biased;
                 _turn = file.lease_turn.lock() => match self.regain(file, self.deadline()).await {
@@ -154,6 +161,8 @@ impl Mount {
     /// unreported writes that an earlier lease covered, finds out what became of them. `None` if
     /// the group grants no leases. The caller must have the lease turn.
     async fn regain(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<Option<WriteGrant>> {
+        // Leases belong to the mount's present session, which must not get them for an earlier one.
+        self.check_session(file)?;
         let has_no_writes = {
             let inner = file.inner.lock();
             inner.lease.alone.is_none() || (inner.dirty.is_empty() && inner.kept.uncommitted_end() == 0)
@@ -161,6 +170,7 @@ impl Mount {
         let Some(grant) = self.session.lease_to_write(&[file.inode], deadline).await? else {
             return Ok(None);
         };
+        self.check_session(file)?;
         let is_unfenced = {
             let mut inner = file.inner.lock();
             inner.lease.is_unfenced |= grant.after_silence;
@@ -197,7 +207,8 @@ impl Mount {
             let Some(alone) = inner.lease.alone.replace(now) else {
                 return;
             };
-            if inner.dirty.end() <= alone.length_bytes || !alone.is_overtaken(&inner.attributes) {
+            let is_overtaken = alone.is_overtaken(&inner.attributes) && !planted::is(Bug::OvertakenSent);
+            if inner.dirty.end() <= alone.length_bytes || !is_overtaken {
                 return;
             }
             let error = overtaken(file);
@@ -222,13 +233,14 @@ impl Mount {
             Self::outwait_burst(file).await;
         }
         let until = Instant::now() + WRITE_BACK;
-        let turn = match &file {
+        let mut turn = match &file {
             Some(file) => self.turn_to_return(file, until).await,
             None => None,
         };
         if self.session.start_return(run, inode, grant)
             && let Some(file) = &file
-            && let Err(error) = self.flush(file, until).await
+            && !planted::is(Bug::ReturnedUnflushed)
+            && let Err(error) = self.write_back_in_turn(file, &mut turn, until).await
         {
             tracing::warn!(inode = inode.0, "other mounts see the last writes late: {error}");
         }
@@ -241,6 +253,24 @@ impl Mount {
             let foreign = file.inner.lock().foreign;
             self.watch_pages(file, foreign);
         }
+    }
+
+    /// Sends what is buffered. If the lease has expired, that needs a new one and therefore the
+    /// turn, which is given up then.
+    async fn write_back_in_turn(
+        self: &Arc<Self>,
+        file: &Arc<FileState>,
+        turn: &mut Option<MutexGuard<'_, ()>>,
+        until: Instant,
+    ) -> Result<()> {
+        let mut flush = self.flush(file, until);
+        while self.session.covers(file.inode) {
+            if let Ok(outcome) = tokio::time::timeout(LOOK_EVERY, &mut flush).await {
+                return outcome;
+            }
+        }
+        *turn = None;
+        flush.await
     }
 
     /// Waits for the lease turn, so that a write that has just got the lease is added first. A

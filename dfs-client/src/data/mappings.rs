@@ -136,6 +136,21 @@ impl Mount {
         self.drop_pages(open).await;
     }
 
+    /// Waits until the kernel has no pages from before the last change by another mount.
+    pub(crate) async fn drop_outdated_pages(self: &Arc<Self>, file: &Arc<FileState>) {
+        let mut progress = file.progress.subscribe();
+        let foreign = {
+            let mut inner = file.inner.lock();
+            inner.watch.has_pages = true;
+            inner.foreign
+        };
+        self.drop_pages(vec![Arc::clone(file)]).await;
+        let dropped =
+            async { while !file.inner.lock().page_time.has_dropped(foreign) && progress.changed().await.is_ok() {} };
+        // A page that is being read or written is dropped only afterwards.
+        let _ = tokio::time::timeout(PATIENCE, dropped).await;
+    }
+
     pub(super) fn drop_pages_soon(self: &Arc<Self>, file: &Arc<FileState>) {
         let (mount, file) = (Arc::clone(self), Arc::clone(file));
         tokio::spawn(async move { mount.drop_pages(vec![file]).await });
@@ -156,8 +171,14 @@ impl Mount {
                 tokio::spawn(async move {
                     let _turn = turns.acquire_owned().await;
                     let drop_now = move || {
-                        while file.inner.lock().watch.drops.start() {
+                        let start = || {
+                            let mut inner = file.inner.lock();
+                            inner.watch.drops.start().then_some(inner.foreign)
+                        };
+                        while let Some(foreign) = start() {
                             kernel.drop_pages(file.inode);
+                            file.inner.lock().page_time.dropped(foreign);
+                            file.tick();
                         }
                     };
                     let _ = tokio::task::spawn_blocking(drop_now).await;

@@ -15,6 +15,7 @@ pub(crate) mod reader;
 pub(crate) mod reason;
 pub(crate) mod rewrite;
 mod room;
+mod runs;
 pub(crate) mod state;
 mod sync_all;
 pub(crate) mod truncate;

@@ -111,6 +111,9 @@ pub(crate) enum Reason {
         chain: ChainId,
     },
 
+    #[error("inode {0}: its write lease has expired, so others may have changed its end")]
+    PlaceUnknown(InodeId),
+
     // The cluster does not work as it should.
     #[error("{0}; gave up at the deadline")]
     TimedOut(String),
@@ -141,6 +144,7 @@ impl dfs_common::Reason for Reason {
             Self::NoSpace { .. } => ErrorCode::NoSpace,
             Self::BeyondLayout { .. } | Self::TooLong { .. } => ErrorCode::FileTooBig,
             Self::OpenedBefore { .. } => ErrorCode::SessionExpired,
+            Self::PlaceUnknown(_) => ErrorCode::HoldLost,
             Self::Closing => ErrorCode::Cancelled,
             Self::Truncating(_) | Self::WrittenBeyondEnd { .. } => ErrorCode::StaleCut,
             Self::LengthChanges(_)

@@ -33,7 +33,7 @@ use tokio::time::Instant;
 
 use super::reason::Reason;
 use super::state::FileState;
-use super::waiting::{join_all, timeout};
+use super::waiting::{LOOK_EVERY, join_all, timeout};
 use super::writer::{too_big, unexpected_change};
 use crate::chunks::Durability;
 use crate::meta::SYSTEM;
@@ -46,9 +46,6 @@ const MAX_REMOVALS: u32 = 64;
 /// A live mount commits the data that it has sent within this time. After that, the data counts as
 /// a dead mount's garbage. About four times what a commit takes.
 pub(super) const LIVE_WRITER: Duration = Duration::from_secs(2);
-
-/// Interval between checks of a file that another mount is about to commit or to cut.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// What a cut does to the length of its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -379,6 +376,9 @@ impl Mount {
         how: Cut,
         deadline: Instant,
     ) -> Result<Attributes> {
+        // The present session could begin the cut, but the chains refuse the file's, so it would
+        // never end.
+        self.check_session(file)?;
         let (kind, mtime, only_in) = match how {
             Cut::Shorten(length_bytes) => {
                 let kind = CutKind::Truncation { length_bytes };

@@ -1,10 +1,15 @@
 //! Waiting for tasks, and waiting with a deadline.
 
+use std::time::Duration;
+
 use dfs_common::Result;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::reason::Reason;
+
+/// Interval between checks of a file that another mount is about to commit or to cut.
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Waits for all tasks, even after one has failed. Returns the first error.
 pub(crate) async fn join_all<T: 'static>(mut tasks: JoinSet<Result<T>>) -> Result<Vec<T>> {

@@ -10,15 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::planted::{self, Bug};
-use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
-use dfs_common::wire::storage::{BlockCondition, Mutation};
-use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, InodeId, Level, Result,
-};
-use dfs_file::acknowledged::{Base, Tail, Written, WrittenRun};
+use dfs_common::units::BLOCK_SIZE_BYTES;
+use dfs_common::{Error, ErrorCode, InodeId, Level, Result};
+use dfs_file::acknowledged::Written;
 use dfs_file::arrival::Arrival;
-use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
 use dfs_file::kept::MAX_KEPT_BYTES;
 use dfs_file::kernel_pages::Contents;
@@ -26,13 +21,12 @@ use dfs_file::state::{FileCore, Streak};
 use dfs_file::write_state::{Alone, Need};
 use dfs_net::BoxFuture;
 use dfs_tasks::{contained, trace};
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::reason::Reason;
 use super::state::{Cover, FileState};
-use super::waiting::{join_all, timeout};
-use crate::chunks::{Durability, Written as Placed};
+use super::waiting::{LOOK_EVERY, timeout};
+use crate::chunks::Durability;
 use crate::mount::{Handle, Mount};
 
 /// Once this many bytes are uncommitted, they are committed before their age, because others may
@@ -47,6 +41,8 @@ const REASON_RESERVE: Duration = Duration::from_millis(250);
 pub(crate) enum Origin {
     /// A system call of a program.
     Call,
+    /// One that does not append, whatever its handle was opened for.
+    CallAtOffset,
     /// The kernel writes back pages that a program has changed through a mapping.
     Mapping,
 }
@@ -61,14 +57,6 @@ enum Put {
     Undrawn,
     /// The gap between the end of the file and the write must be checked first.
     Gap,
-}
-
-/// Where the rest of a partially written block comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum BaseFrom {
-    /// What this mount remembers, if it does. If that is wrong, the condition of the write fails.
-    Memory,
-    Chain,
 }
 
 /// A call that takes longer may have been killed before its data arrives here.
@@ -129,7 +117,7 @@ impl Mount {
                         // arrived.
                         room.keep(grown);
                         drop(drawn);
-                        let is_call = origin == Origin::Call && handle.mode.is_cached();
+                        let is_call = origin != Origin::Mapping && handle.mode.is_cached();
                         if is_call && (drops.is_none() || file.inner.lock().watch.drops.last() != drops) {
                             self.drop_pages_soon(file);
                         }
@@ -187,7 +175,7 @@ impl Mount {
         }
         let history = inner.history(file.session);
         let changed = match origin {
-            Origin::Call => {
+            Origin::Call | Origin::CallAtOffset => {
                 if handle.mode.is_cached() {
                     inner.watch.has_pages = true;
                     if drops.is_some() && inner.watch.drops.last() == drops {
@@ -259,16 +247,7 @@ impl Mount {
     ) {
         let mut next = Some(slab);
         while let Some(slab) = next {
-            // Before any permit is taken, since the check may need them all.
-            let checked = contained(self.check_end(file, &slab)).await;
-            // Earlier than the deadline of the callers that wait for the slab, so that they get the
-            // cause and not only a timeout.
-            let deadline = self.deadline() - (self.bounds.deadline / 10).min(REASON_RESERVE);
-            let sent_ms = self.now_ms();
-            let outcome = match checked {
-                Ok(()) => contained(self.send_past_garbage(file, &slab, durability, deadline)).await,
-                Err(error) => Err(error),
-            };
+            let (sent_ms, outcome) = self.send_in_place(file, &slab, durability).await;
             let now_ms = self.now_ms();
             let alone = self.session.may_grow(file.inode).is_some();
             next = {
@@ -317,13 +296,38 @@ impl Mount {
         }
     }
 
+    /// Sends a slab once it is known to lie where it belongs. Returns when it was sent.
+    async fn send_in_place(
+        self: &Arc<Self>,
+        file: &Arc<FileState>,
+        slab: &Arc<Slab>,
+        durability: Durability,
+    ) -> (u64, Result<Vec<Written>>) {
+        loop {
+            // Before any permit is taken, since the check may need them all.
+            let checked = contained(self.check_end(file, slab)).await;
+            // Earlier than the deadline of the callers that wait for the slab, so that they get the
+            // cause and not only a timeout.
+            let deadline = self.deadline() - (self.bounds.deadline / 10).min(REASON_RESERVE);
+            let sent_ms = self.now_ms();
+            let outcome = match checked {
+                Ok(()) => contained(self.send_past_garbage(file, slab, durability, deadline)).await,
+                Err(error) => Err(error),
+            };
+            match outcome {
+                Err(error) if error.code == ErrorCode::HoldLost => tokio::time::sleep(LOOK_EVERY).await,
+                outcome => return (sent_ms, outcome),
+            }
+        }
+    }
+
     /// Sends a slab to its chain. Garbage that others left beyond the end is removed first, so that
     /// it does not become part of the file with the rest of a block. While a cut is in progress
     /// this waits, because nobody knows what the cut will leave.
     async fn send_past_garbage(
         self: &Arc<Self>,
         file: &Arc<FileState>,
-        slab: &Slab,
+        slab: &Arc<Slab>,
         durability: Durability,
         deadline: Instant,
     ) -> Result<Vec<Written>> {
@@ -342,254 +346,6 @@ impl Mount {
                 outcome => return outcome,
             }
         }
-    }
-
-    async fn send_slab(
-        self: &Arc<Self>,
-        file: &Arc<FileState>,
-        slab: &Slab,
-        durability: Durability,
-        deadline: Instant,
-    ) -> Result<Vec<Written>> {
-        let permits = slab.size_bytes as u32;
-        let no_room = || {
-            format!(
-                "write to inode {}: the requests before it have not finished",
-                file.inode
-            )
-        };
-        let _file_room = timeout(deadline, file.in_flight.acquire_many(permits), no_room).await?;
-        let _room = timeout(deadline, self.in_flight.acquire_many(permits), no_room).await?;
-        self.session.leased(deadline).await?;
-        self.check_session(file)?;
-        let mut runs = plan(&file.layout, &slab.extents);
-        if runs.len() == 1 {
-            return match runs.pop() {
-                Some(run) => self
-                    .write_run(file, run, durability, deadline)
-                    .await
-                    .map(|written| vec![written]),
-                None => Ok(Vec::new()),
-            };
-        }
-        let mut tasks = JoinSet::new();
-        for run in runs {
-            let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            tasks.spawn(trace::follow(async move {
-                mount.write_run(&file, run, durability, deadline).await
-            }));
-        }
-        join_all(tasks).await
-    }
-
-    /// Writes one run of blocks: merges the bases of partially written blocks, seals the run and
-    /// sends it. Starts again if another mount wrote to one of the blocks or cut the file.
-    async fn write_run(
-        &self,
-        file: &FileState,
-        mut run: PlannedRun,
-        durability: Durability,
-        deadline: Instant,
-    ) -> Result<Written> {
-        let table = self.chunks.routing().current();
-        let chain = file.chain_of(&table, run.chunk)?;
-        let mut from = BaseFrom::Memory;
-        let mut attempt = 0;
-        loop {
-            let (conditions, bases) = self.merge_bases(file, chain, &mut run, from, deadline).await?;
-            let cut = file.inner.lock().cut();
-            if cut.is_cutting() {
-                return Err(Reason::Truncating(file.inode).into());
-            }
-            if durability == Durability::Later {
-                self.note_start(file, chain);
-            }
-            let sent = self
-                .send_run(file, chain, &run, (conditions.clone(), cut), durability, deadline)
-                .await;
-            let sent = sent.or_else(|error| match error.code {
-                ErrorCode::StaleCut if planted::is(Bug::StaleCutIgnored) => Ok(Placed::default()),
-                _ => Err(error),
-            });
-            match sent {
-                Ok(written) => {
-                    let number = match durability {
-                        Durability::Now => self.next_number(),
-                        Durability::Later => self.note_acknowledged(file, chain, written.epoch),
-                    };
-                    note_tail(file, &run, written.version);
-                    // Done only now, because the chunk is now known to have seen no cut that this
-                    // mount does not know of.
-                    let spans = self.chunks.routing().kept_spans(chain, file.write_level);
-                    let mut inner = file.inner.lock();
-                    for (condition, base) in conditions.iter().zip(&bases) {
-                        inner.found(
-                            &file.layout,
-                            (chain, run.chunk, condition.block),
-                            condition.version,
-                            base,
-                            &spans,
-                        );
-                    }
-                    drop(inner);
-                    let bases = conditions.iter().zip(&bases).map(|(condition, base)| Base {
-                        block: condition.block,
-                        version: condition.version,
-                        length_bytes: base.len(),
-                    });
-                    return Ok(Written {
-                        run: WrittenRun {
-                            chunk: run.chunk,
-                            first: run.first,
-                            blocks: run.blocks(),
-                            version: written.version,
-                            bases: bases.collect(),
-                        },
-                        cut,
-                        number,
-                    });
-                }
-                // Another mount wrote to one of the blocks since its base was read, so read, merge
-                // and write again.
-                Err(error) if error.code == ErrorCode::ConditionFailed && Instant::now() < deadline => {}
-                Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
-                    self.learn_of_cut(file, &run, error, deadline).await?;
-                }
-                Err(error) => return Err(error),
-            }
-            from = BaseFrom::Chain;
-            attempt += 1;
-            tokio::time::sleep(dfs_file::retry::pause(attempt) / 8).await;
-        }
-    }
-
-    /// Another mount has cut the file. If this run extends it, that may have been to keep the run
-    /// out, so it must be checked again.
-    async fn learn_of_cut(&self, file: &FileState, run: &PlannedRun, error: Error, deadline: Instant) -> Result<()> {
-        let end = file.layout.block_start(run.chunk, run.first) + run.data.len() as u64;
-        if Self::is_within(file, end) {
-            self.refresh(file, deadline).await
-        } else {
-            Err(error)
-        }
-    }
-
-    /// Fills in the missing parts of partially written blocks. Returns the bases, and the
-    /// conditions under which they are valid.
-    async fn merge_bases(
-        &self,
-        file: &FileState,
-        chain: ChainId,
-        run: &mut PlannedRun,
-        from: BaseFrom,
-        deadline: Instant,
-    ) -> Result<(Vec<BlockCondition>, Vec<Vec<u8>>)> {
-        let chunk = ChunkId::new(file.data, run.chunk);
-        let mut conditions = Vec::with_capacity(run.partial.len());
-        let mut bases = Vec::with_capacity(run.partial.len());
-        let partial: Vec<BlockIndex> = run.partial.keys().copied().collect();
-        for block in partial {
-            let (version, base) = self.base_of(file, chain, chunk, block, from, deadline).await?;
-            self.check_within(file, (run.chunk, block), base.len(), deadline)
-                .await?;
-            run.merge(block, &base);
-            conditions.push(BlockCondition { block, version });
-            bases.push(base);
-        }
-        Ok((conditions, bases))
-    }
-
-    /// Checks that the file reaches to the end of a block that was found. If not, the block
-    /// contains what another mount left beyond the end of the file.
-    async fn check_within(
-        &self,
-        file: &FileState,
-        (index, block): (ChunkIndex, BlockIndex),
-        length: usize,
-        deadline: Instant,
-    ) -> Result<()> {
-        let end = file.layout.block_start(index, block) + length as u64;
-        if length == 0 || end <= file.inner.lock().stable_length() {
-            return Ok(());
-        }
-        self.refresh(file, deadline).await?;
-        if end <= file.inner.lock().stable_length() {
-            return Ok(());
-        }
-        Err(Reason::WrittenBeyondEnd {
-            inode: file.inode,
-            chunk: index,
-            block,
-        }
-        .into())
-    }
-
-    /// Seals a run and sends it to its chain, which applies it if the blocks are at the versions in
-    /// `conditions`.
-    pub(super) async fn send_run(
-        &self,
-        file: &FileState,
-        chain: ChainId,
-        run: &PlannedRun,
-        (conditions, cut): (Vec<BlockCondition>, CutEpoch),
-        durability: Durability,
-        deadline: Instant,
-    ) -> Result<Placed> {
-        let mutation = Mutation::Write {
-            first: run.first,
-            blocks: run.blocks(),
-            last_length_bytes: run.last_length_bytes(),
-            conditions: if planted::is(Bug::ConditionDropped) {
-                Vec::new()
-            } else {
-                conditions
-            },
-        };
-        let mut sealed = Vec::with_capacity(run.data.len() + run.blocks() as usize * SEAL_SIZE_BYTES);
-        file.cipher
-            .seal(run.chunk, run.first, &run.data, &self.nonces, &mut sealed)
-            .map_err(Error::from)?;
-        let chunk = ChunkId::new(file.data, run.chunk);
-        let how = (file.write_level, durability);
-        self.chunks
-            .mutate(
-                chain,
-                (file.inode, chunk),
-                (file.session, cut),
-                how,
-                &mutation,
-                Bytes::from(sealed),
-                deadline,
-            )
-            .await
-    }
-
-    /// The present content of a partially written block, and its version.
-    async fn base_of(
-        &self,
-        file: &FileState,
-        chain: ChainId,
-        chunk: ChunkId,
-        block: BlockIndex,
-        from: BaseFrom,
-        deadline: Instant,
-    ) -> Result<(ChunkVersion, Vec<u8>)> {
-        if from == BaseFrom::Memory {
-            let inner = file.inner.lock();
-            let start = file.layout.block_start(chunk.index, block);
-            // Beyond the end it is useless, because the file was truncated since.
-            if let Some(tail) = &inner.tail
-                && tail.chunk == chunk.index
-                && tail.block == block
-                && start + tail.content.len() as u64 <= inner.stable_length()
-            {
-                return Ok((tail.version, tail.content.clone()));
-            }
-            if start >= inner.stable_length() {
-                return Ok((ChunkVersion::NONE, Vec::new()));
-            }
-        }
-        self.read_block(file, chain, chunk, block, deadline).await
     }
 
     /// Waits until every write made before this call is on the chains or was given up.
@@ -641,26 +397,6 @@ fn take_ready(inner: &mut FileCore, now_ms: u64, age_ms: u64) -> Vec<(SlabIndex,
     let ready = inner.dirty.ready(now_ms, age_ms, inner.drain_to);
     let take = |index| inner.dirty.take(index).map(|slab| (index, slab));
     ready.into_iter().filter_map(take).collect()
-}
-
-/// Remembers a short last block as the base of the next append.
-fn note_tail(file: &FileState, run: &PlannedRun, version: ChunkVersion) {
-    let last = BlockIndex(run.first.0 + run.blocks().saturating_sub(1));
-    let content = run.block(last);
-    let short = content.len() < BLOCK_SIZE_BYTES;
-    let mut inner = file.inner.lock();
-    if short {
-        inner.tail = Some(Tail {
-            chunk: run.chunk,
-            block: last,
-            version,
-            content: content.to_vec(),
-        });
-    } else if inner.tail.as_ref().is_some_and(|tail| {
-        tail.chunk == run.chunk && (run.first.0..run.first.0 + run.blocks()).contains(&tail.block.0)
-    }) {
-        inner.tail = None;
-    }
 }
 
 pub(crate) fn too_big(file: &FileState, end: u64) -> Error {

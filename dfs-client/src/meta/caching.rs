@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::RecallQuestion;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
@@ -76,6 +77,26 @@ impl Showing<'_> {
                 None => cache.vouches(attributes),
             };
             is_current && name.is_none_or(|(parent, name)| session.child(cache, parent, name) == Some(inode))
+        })
+    }
+
+    /// How long the kernel may remember that a name does not exist. Beside other mounts it may not,
+    /// since each name that they create in the directory would have to wait for that.
+    pub fn may_keep_missing(&mut self, parent: InodeId, name: &ValidName) -> Duration {
+        let session = self.session;
+        if !session.leases.is_alone.load(Ordering::Acquire) {
+            return Duration::ZERO;
+        }
+        let lookup = NamespaceRead::Lookup {
+            parent,
+            name: name.clone(),
+        };
+        // Any change of the directory may have created the name.
+        self.may((parent, Some(parent)), |cache| {
+            match session.ahead.read(session.now_ms(), &lookup) {
+                Some(own) => matches!(own, Own::Answer(Err(_))),
+                None => cache.lacks(parent, name),
+            }
         })
     }
 
@@ -308,7 +329,12 @@ impl Session {
                 self.leases.is_alone.store(recalls.alone, Ordering::Release);
                 let is_same_run = heard == RunHeard::Same;
                 if is_same_run {
-                    self.leases.contact_ms.fetch_max(sent_ms.max(1), Ordering::AcqRel);
+                    let since_ms = if planted::is(Bug::RenewedByAnswer) {
+                        self.now_ms()
+                    } else {
+                        sent_ms
+                    };
+                    self.leases.contact_ms.fetch_max(since_ms.max(1), Ordering::AcqRel);
                     self.leases.began(LeasesKnown::Yes);
                 }
                 for &recall in &recalls.write_leases {

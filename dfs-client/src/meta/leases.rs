@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{Grant, LEASE_MS};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::{InodeId, Result};
@@ -84,7 +85,7 @@ impl Leases {
 
     /// The answer, if it is cached.
     pub(super) fn read(&self, now_ms: u64, read: &NamespaceRead) -> Option<Result<NamespaceAnswer>> {
-        if now_ms >= self.until_ms() {
+        if now_ms >= self.until_ms() && !planted::is(Bug::ExpiredCacheAnswers) {
             return None;
         }
         self.inner.lock().cache.read(read)

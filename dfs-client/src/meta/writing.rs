@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{GrantNumber, LeaseRun, Recalls, WRITE_LEASES_TOGETHER, WriteGrant, WriteLeaseRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::{InodeId, Result};
@@ -64,13 +65,17 @@ impl Session {
         }
         // Without the lock, which writers take while they have their file's.
         let written = buffers.written();
-        // Leases that have expired may be somebody else's by now.
-        let is_leased = self.now_ms() < self.leases.until_ms();
         let mut inner = self.leases.inner.lock();
-        let covered = written
+        if self.now_ms() >= self.leases.until_ms() {
+            // The last leader may have given them to somebody else.
+            inner.writes.expire();
+        }
+        let is_wanted = |&inode: &InodeId| inner.writes.was_used(inode) && !planted::is(Bug::LeasesUnnamed);
+        let wanted: Vec<InodeId> = written
             .into_iter()
-            .filter(|&inode| is_leased && inner.writes.covers(inode));
-        let wanted: Vec<InodeId> = covered.take(WRITE_LEASES_TOGETHER).collect();
+            .filter(is_wanted)
+            .take(WRITE_LEASES_TOGETHER)
+            .collect();
         inner.joining.as_mut()?.wanted = Some(wanted.clone());
         Some(wanted)
     }

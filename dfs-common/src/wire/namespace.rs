@@ -157,8 +157,7 @@ pub struct SetAttributes {
     pub gid: Option<u32>,
     pub atime: Option<SetTime>,
     pub mtime: Option<SetTime>,
-    /// Set by `touch` and `utimes` to change ctime too. Without it only the named fields change,
-    /// and ctime becomes the leader's present time.
+    /// The new ctime, unless the present one is later. Without it, ctime becomes the leader's time.
     pub ctime: Option<Timestamp>,
 }
 

@@ -53,6 +53,20 @@ impl Answers {
         });
     }
 
+    /// Answers a lookup.
+    pub(super) fn found(&self, reply: ReplyEntry, parent: InodeId, name: &ValidName, found: Result<Attributes, Errno>) {
+        match found {
+            Ok(attributes) => self.entry(reply, parent, name, &attributes),
+            Err(Errno::ENOENT) => {
+                let mut showing = self.client.showing();
+                // Inode 0 is the answer that the kernel may keep.
+                let nothing = convert::dot_attr(InodeId(0));
+                reply.entry(&showing.may_keep_missing(parent, name), &nothing, GENERATION);
+            }
+            Err(errno) => reply.error(errno),
+        }
+    }
+
     /// Answers with an entry that the kernel must look up again.
     pub(super) fn entry_once(&self, reply: ReplyEntry, attributes: &Attributes) {
         self.note(attributes);
@@ -102,7 +116,7 @@ impl Answers {
     /// Calls `reply` with the time for which the kernel may keep this.
     fn show(&self, name: Option<(InodeId, &ValidName)>, attributes: &Attributes, reply: impl FnOnce(Duration)) {
         let mut showing = self.client.showing();
-        reply(may_keep(&mut showing, name, attributes));
+        reply(may_keep(&self.client, &mut showing, name, attributes));
     }
 
     pub(super) fn note(&self, attributes: &Attributes) {
@@ -114,12 +128,16 @@ impl Answers {
 
 /// How long the kernel may keep these attributes, and the name that led to them.
 pub(super) fn may_keep(
+    client: &Client,
     showing: &mut Showing<'_>,
     name: Option<(InodeId, &ValidName)>,
     attributes: &Attributes,
 ) -> Duration {
     if convert::is_sparse(attributes) {
         // Only `stat` finds out how much space the file uses.
+        return Duration::ZERO;
+    }
+    if client.has_outdated_pages(attributes) {
         return Duration::ZERO;
     }
     showing.may_keep(name, attributes)

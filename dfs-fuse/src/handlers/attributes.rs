@@ -26,7 +26,8 @@ impl Handlers {
         let known = client.known_attributes(inode).or(recent);
         // The kernel does not need to know how much space a file uses when it checks its pages.
         let needs_room = move |known: &Attributes| asker == Asker::Program && convert::is_sparse(known);
-        if let Some(attributes) = known.as_ref().filter(|known| !needs_room(known)) {
+        let needs_drop = |known: &Attributes| asker == Asker::PageCache && client.has_outdated_pages(known);
+        if let Some(attributes) = known.as_ref().filter(|known| !needs_room(known) && !needs_drop(known)) {
             Count::CacheHits.add(1);
             MOUNT.count(MountOperation::Getattr, None);
             return self.answers.attributes(reply, asker, attributes);
@@ -42,6 +43,9 @@ impl Handlers {
                     answer => answer?,
                 },
             };
+            if asker == Asker::PageCache {
+                client.drop_outdated_pages(&attributes).await;
+            }
             let room = if needs_room(&attributes) {
                 Some(attr_with_room(&client, &attributes).await)
             } else {
@@ -88,7 +92,7 @@ impl Handlers {
             // group does that with every change of owner, and with a truncation by another user
             // than root. The kernel also flags a truncation by a root without CAP_FSETID.
             if !owner_changes && set_id_bits == SetIdBits::Clear && privileged.contains(inode) {
-                privileged.clear(&client, inode).await?;
+                privileged.clear(&client, inode, (caller, thread)).await?;
             }
             client.set_attributes(caller, inode, set, size, handle).await
         };

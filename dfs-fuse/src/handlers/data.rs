@@ -12,6 +12,7 @@ use crate::convert;
 use crate::operation::Operation;
 use crate::privileges::remove_capability;
 use crate::requests::Subject;
+use crate::transfer::Transfer;
 
 impl Handlers {
     pub(crate) fn read(
@@ -20,18 +21,20 @@ impl Handlers {
         inode: InodeId,
         handle: FileHandleId,
         (offset, size): (u64, u32),
-        lock_owner: Option<LockOwner>,
+        transfer: Transfer,
         reply: ReplyData,
     ) {
         let client = self.client.clone();
         let subject = Subject::reading(request, Operation::Read, inode);
-        // Only reads that bypass the page cache have a lock owner.
-        let is_cached = lock_owner.is_none();
+        let times = self.times;
         let work = async move {
-            if is_cached {
-                client.read_pages(handle, offset, size).await
-            } else {
+            if !transfer.has(libc::O_NOATIME) {
+                times.note_read(&client, inode).await;
+            }
+            if transfer.bypasses_pages {
                 client.read(handle, offset, size).await
+            } else {
+                client.read_pages(handle, offset, size).await
             }
         };
         self.requests.serve(subject, work, move |result| match result {
@@ -49,7 +52,7 @@ impl Handlers {
         inode: InodeId,
         handle: FileHandleId,
         (offset, data): (u64, &[u8]),
-        flags: WriteFlags,
+        (flags, transfer): (WriteFlags, Transfer),
         reply: ReplyWrite,
     ) {
         let client = self.client.clone();
@@ -61,21 +64,28 @@ impl Handlers {
         }
         let drops_privileges = by_user && self.answers.privileged.contains(inode);
         let privileged = Arc::clone(&self.answers.privileged);
+        let caller = convert::caller(request);
         let ends_capability = privileged.ends_capability(handle);
         let subject = Subject::changing(request, Operation::Write, inode);
         let work = async move {
             if drops_privileges {
-                privileged.clear(&client, inode).await?;
+                privileged.clear(&client, inode, (caller, subject.thread())).await?;
             }
             if ends_capability && let Err(error) = remove_capability(&client, inode).await {
                 privileged.keeps_capability(handle);
                 return Err(error);
             }
-            if is_mapped {
-                client.write_mapped(handle, offset, data).await
+            let written = if is_mapped {
+                client.write_mapped(handle, offset, data).await?
+            } else if transfer.has(libc::O_APPEND) {
+                client.write(handle, offset, data).await?
             } else {
-                client.write(handle, offset, data).await
+                client.write_at(handle, offset, data).await?
+            };
+            if let Some(scope) = transfer.sync() {
+                client.fsync(handle, scope).await?;
             }
+            Ok(written)
         };
         self.requests.serve(subject, work, move |result| match result {
             Ok(written) => {
@@ -154,7 +164,7 @@ impl Handlers {
         let subject = Subject::changing(request, Operation::Fallocate, inode);
         let work = async move {
             if drops_privileges {
-                privileged.clear(&client, inode).await?;
+                privileged.clear(&client, inode, (caller, subject.thread())).await?;
             }
             if allocates {
                 client.allocate(caller, handle, range, how).await?;

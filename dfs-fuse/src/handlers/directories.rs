@@ -33,7 +33,11 @@ impl Handlers {
     ) {
         let (client, directories) = (self.client.clone(), Arc::clone(&self.answers.directories));
         let subject = Subject::reading(request, Operation::Readdir, inode);
+        let times = self.times;
         let work = async move {
+            if offset == 0 {
+                times.note_read(&client, inode).await;
+            }
             let dots = Directories::dots(&client, inode, offset).await?;
             Ok((dots, directories.names(&client, inode, handle, offset).await?))
         };
@@ -66,7 +70,11 @@ impl Handlers {
         let (client, directories) = (self.client.clone(), Arc::clone(&self.answers.directories));
         let answers = self.answers.clone();
         let subject = Subject::reading(request, Operation::Readdirplus, inode);
+        let times = self.times;
         let work = async move {
+            if offset == 0 {
+                times.note_read(&client, inode).await;
+            }
             let dots = Directories::dots(&client, inode, offset).await?;
             Ok((dots, directories.entries(&client, inode, handle, offset).await?))
         };
@@ -85,7 +93,7 @@ impl Handlers {
                     let ttl = if answers.client.is_being_written(attributes.inode) {
                         Duration::ZERO
                     } else {
-                        may_keep(&mut showing, Some((inode, name)), attributes)
+                        may_keep(&answers.client, &mut showing, Some((inode, name)), attributes)
                     };
                     if reply.add(
                         INodeNo(attributes.inode.get()),

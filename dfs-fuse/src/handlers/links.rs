@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 
 use dfs_common::wire::namespace::{Caller, FileKind};
-use dfs_common::{InodeId, Result, ValidName};
+use dfs_common::{ErrorCode, InodeId, Result, ValidName};
 use dfs_metrics::Count;
 use fuser::{RenameFlags, ReplyData, ReplyEmpty, ReplyEntry, Request};
 
@@ -27,24 +27,25 @@ impl Handlers {
         if name == ".." {
             return self.look_up_again(subject, reply, async move { client.parent(parent).await });
         }
-        let name = convert::name(name);
-        if let Ok(name) = &name
-            && let Some(known) = client.known_entry(parent, name)
-        {
+        let name = match convert::name(name) {
+            Ok(name) => name,
+            Err(error) => return reply.error(convert::errno(&error)),
+        };
+        if let Some(known) = client.known_entry(parent, &name) {
             Count::CacheHits.add(1);
-            let answers = &self.answers;
-            return self.requests.answered(subject, known, |result| match result {
-                Ok(attributes) => answers.entry(reply, parent, name, &attributes),
-                Err(errno) => reply.error(errno),
-            });
+            let answer = |found| self.answers.found(reply, parent, &name, found);
+            return self.requests.answered(subject, known, answer);
         }
         Count::CacheMisses.add(1);
         let (recent, asked) = (Arc::clone(self.requests.recent()), self.requests.recent().now());
-        self.serve_entry(subject, reply, (parent, name), |name| async move {
-            let attributes = client.lookup(parent, &name).await?;
+        let (answers, wanted) = (self.answers.clone(), name.clone());
+        let work = async move {
+            let attributes = client.lookup(parent, &wanted).await?;
             recent.remember(subject.thread(), &attributes, asked);
             Ok(attributes)
-        });
+        };
+        self.requests
+            .serve(subject, work, move |found| answers.found(reply, parent, &name, found));
     }
 
     /// The kernel looks up `.` and `..` only for inodes that it has forgotten, such as those of NFS
@@ -54,7 +55,14 @@ impl Handlers {
         I: Future<Output = Result<InodeId>> + Send + 'static,
     {
         let (client, answers) = (self.client.clone(), self.answers.clone());
-        let work = async move { client.attributes(inode.await?).await };
+        let work = async move {
+            let attributes = client.attributes(inode.await?).await?;
+            // The group keeps a removed file for a moment, in case a mount has it open.
+            if attributes.nlink == 0 {
+                return Err(ErrorCode::StaleInode.into());
+            }
+            Ok(attributes)
+        };
         self.requests.serve(subject, work, move |result| match result {
             Ok(attributes) => answers.entry_once(reply, &attributes),
             Err(errno) => reply.error(errno),
@@ -64,7 +72,11 @@ impl Handlers {
     pub(crate) fn readlink(&self, request: &Request, inode: InodeId, reply: ReplyData) {
         let client = self.client.clone();
         let subject = Subject::reading(request, Operation::Readlink, inode);
-        let work = async move { client.readlink(inode).await };
+        let times = self.times;
+        let work = async move {
+            times.note_read(&client, inode).await;
+            client.readlink(inode).await
+        };
         self.requests.serve(subject, work, move |result| match result {
             Ok(target) => reply.data(&target),
             Err(errno) => reply.error(errno),

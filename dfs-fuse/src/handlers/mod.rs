@@ -1,7 +1,7 @@
 //! What happens for each request of the kernel, one method each, in files by subject.
 //!
-//! A handler starts the client's work and returns, so it never blocks its FUSE thread. It answers
-//! at once only if the client needs no other machine for the answer.
+//! A handler never blocks its FUSE thread. It answers at once if the client needs no other machine
+//! for the answer, and otherwise leaves that to a task.
 
 mod answers;
 mod attributes;
@@ -20,6 +20,7 @@ use dfs_common::{InodeId, Result, ValidName};
 use fuser::{ReplyEmpty, ReplyEntry};
 use tokio::runtime::Handle;
 
+use crate::access_times::AccessTimes;
 use crate::capabilities::AccessLists;
 use crate::convert;
 use crate::requests::{Requests, Subject};
@@ -30,15 +31,17 @@ pub(crate) use answers::Asker;
 #[derive(Debug)]
 pub(crate) struct Handlers {
     lists: AccessLists,
+    times: AccessTimes,
     client: Client,
     requests: Requests,
     answers: Answers,
 }
 
 impl Handlers {
-    pub(crate) fn new(client: Client, runtime: Handle, lists: AccessLists) -> Self {
+    pub(crate) fn new(client: Client, runtime: Handle, lists: AccessLists, times: AccessTimes) -> Self {
         Self {
             lists,
+            times,
             answers: Answers::new(client.clone()),
             client,
             requests: Requests::new(runtime),

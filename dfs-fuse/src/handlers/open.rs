@@ -25,7 +25,8 @@ impl Handlers {
         let client = self.client.clone();
         let (late, late_locks) = (self.client.clone(), self.client.clone());
         let privileged = Arc::clone(&self.answers.privileged);
-        let mode = convert::open_mode(flags);
+        let caller = convert::caller(request);
+        let (mode, times) = (convert::open_mode(flags), self.times);
         let subject = if mode.truncate {
             Subject::changing(request, Operation::Open, inode)
         } else {
@@ -36,12 +37,12 @@ impl Handlers {
             privileged.opened(&attributes, mode, handle);
             if set_id_bits == SetIdBits::Clear
                 && privileged.contains(inode)
-                && let Err(error) = privileged.clear(&client, inode).await
+                && let Err(error) = privileged.clear(&client, inode, (caller, subject.thread())).await
             {
                 let _ = client.release(handle);
                 return Err(error);
             }
-            Ok((handle, keep_cache))
+            Ok((handle, keep_cache && !(mode.read && times.is_due(&attributes))))
         };
         let answer = move |result: std::result::Result<(FileHandleId, bool), Errno>| match result {
             Ok((handle, keep_cache)) => {

@@ -3,6 +3,7 @@
 //! At most one session has a write lease on a file, and nobody else has a lease on it then. The
 //! holder returns it with a message of its own, after it has written back what it has buffered.
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{LEASE_MS, RecallQuestion, WriteLeaseRequest};
 use dfs_common::wire::meta::SESSION_LEASE_MS;
 use dfs_common::{InodeId, SessionId};
@@ -19,7 +20,8 @@ impl LeaseTable {
             let writer = self.inodes.get(inode).and_then(|leased| leased.writer);
             is_unheard || writer.is_some_and(|writer| writer.session != than)
         };
-        inodes.into_iter().filter(is_written).collect()
+        let written = inodes.into_iter().filter(is_written);
+        written.filter(|_| !planted::is(Bug::ReadPassesWriter)).collect()
     }
 
     /// Whether this request belongs to the session's present run.
@@ -33,6 +35,9 @@ impl LeaseTable {
 
     /// Grants the write leases that a claim asks for, once it need not wait for others.
     pub fn grant_to_write(&mut self, now_ms: u64, claim: &Claim, request: &WriteLeaseRequest) -> ToWrite {
+        while let Some(session) = self.unkept.pop_first() {
+            self.lapse(now_ms, session);
+        }
         self.lapsed.retain(|_, until_ms| now_ms < *until_ms);
         let has_lapsed = self.lapsed.keys().any(|&session| session != claim.by);
         let is_current = self.is_current(request);
@@ -117,6 +122,13 @@ impl LeaseTable {
     /// A session that begins this run wants to keep write leases that it had in the run `before`,
     /// or under an earlier leader, whose leases still keep everybody else away.
     pub(super) fn keep_write_leases(&mut self, question: &RecallQuestion, before: Option<u64>) {
+        let is_contested = |inode| self.inodes.get(inode).is_some_and(|leased| leased.writer.is_some());
+        if before.is_none() && question.writing.iter().any(is_contested) {
+            // One of the two had lost its lease under the last leader. This one keeps none, and may
+            // have writes on their way.
+            self.unkept.insert(question.session);
+            return;
+        }
         let Some(holder) = self.sessions.get_mut(&question.session) else {
             return;
         };

@@ -45,7 +45,7 @@ pub(crate) fn set_attributes<S: Rows + ?Sized>(
     row.gid = set.gid.unwrap_or(row.gid);
     row.atime = time_after(row.atime, set.atime, now);
     row.mtime = time_after(row.mtime, set.mtime, now);
-    let ctime = set.ctime.unwrap_or(now);
+    let ctime = set.ctime.map_or(now, |ctime| ctime.max(row.ctime));
     // Backups find changed files by this time, so a user's machine must not choose it freely.
     let ctime = if tx.context.user.is_some() {
         ctime.near(now, CLOCK_TRUST)

@@ -74,7 +74,7 @@ fn set_attributes(attributes: &mut Attributes, now: Timestamp, set: &SetAttribut
     attributes.gid = set.gid.unwrap_or(attributes.gid);
     attributes.atime = time_after(attributes.atime, set.atime, now);
     attributes.mtime = time_after(attributes.mtime, set.mtime, now);
-    touch(attributes, set.ctime.unwrap_or(now));
+    touch(attributes, set.ctime.map_or(now, |ctime| ctime.max(attributes.ctime)));
     true
 }
 

@@ -1,0 +1,309 @@
+//! Sends a slab as runs of whole blocks: completes the blocks that it covers in part, seals them,
+//! and writes them on the condition that nobody has changed those since.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dfs_common::planted::{self, Bug};
+use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
+use dfs_common::wire::storage::{BlockCondition, Mutation};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, Result};
+use dfs_file::acknowledged::{Base, Tail, Written, WrittenRun};
+use dfs_file::blocks::{PlannedRun, plan};
+use dfs_file::dirty::Slab;
+use dfs_tasks::trace;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::reason::Reason;
+use super::state::FileState;
+use super::waiting::{join_all, timeout};
+use crate::chunks::{Durability, Written as Placed};
+use crate::mount::Mount;
+
+/// Where the rest of a partially written block comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum BaseFrom {
+    /// What this mount remembers, if it does. If that is wrong, the condition of the write fails.
+    Memory,
+    Chain,
+}
+
+impl Mount {
+    pub(super) async fn send_slab(
+        self: &Arc<Self>,
+        file: &Arc<FileState>,
+        slab: &Arc<Slab>,
+        durability: Durability,
+        deadline: Instant,
+    ) -> Result<Vec<Written>> {
+        let permits = slab.size_bytes as u32;
+        let no_room = || {
+            format!(
+                "write to inode {}: the requests before it have not finished",
+                file.inode
+            )
+        };
+        let _file_room = timeout(deadline, file.in_flight.acquire_many(permits), no_room).await?;
+        let _room = timeout(deadline, self.in_flight.acquire_many(permits), no_room).await?;
+        self.session.leased(deadline).await?;
+        self.check_session(file)?;
+        let mut runs = plan(&file.layout, &slab.extents);
+        if runs.len() == 1 {
+            return match runs.pop() {
+                Some(run) => self
+                    .write_run(file, (slab, run), durability, deadline)
+                    .await
+                    .map(|written| vec![written]),
+                None => Ok(Vec::new()),
+            };
+        }
+        let mut tasks = JoinSet::new();
+        for run in runs {
+            let (mount, file, slab) = (Arc::clone(self), Arc::clone(file), Arc::clone(slab));
+            tasks.spawn(trace::follow(async move {
+                mount.write_run(&file, (&slab, run), durability, deadline).await
+            }));
+        }
+        join_all(tasks).await
+    }
+
+    /// Writes one run of blocks: merges the bases of partially written blocks, seals the run and
+    /// sends it. Starts again if another mount wrote to one of the blocks or cut the file.
+    async fn write_run(
+        &self,
+        file: &FileState,
+        (slab, mut run): (&Slab, PlannedRun),
+        durability: Durability,
+        deadline: Instant,
+    ) -> Result<Written> {
+        let table = self.chunks.routing().current();
+        let chain = file.chain_of(&table, run.chunk)?;
+        let mut from = BaseFrom::Memory;
+        let mut attempt = 0;
+        loop {
+            let (conditions, bases) = self.merge_bases(file, chain, &mut run, from, deadline).await?;
+            let cut = file.inner.lock().cut();
+            if cut.is_cutting() {
+                return Err(Reason::Truncating(file.inode).into());
+            }
+            // With a base or an epoch from after its lease, the run would replace what others have
+            // appended since, and no chain could tell.
+            if !self.is_in_place(file, slab) && !planted::is(Bug::PlaceCheckedOnce) {
+                return Err(Reason::PlaceUnknown(file.inode).into());
+            }
+            if durability == Durability::Later {
+                self.note_start(file, chain);
+            }
+            let sent = self
+                .send_run(file, chain, &run, (conditions.clone(), cut), durability, deadline)
+                .await;
+            let sent = sent.or_else(|error| match error.code {
+                ErrorCode::StaleCut if planted::is(Bug::StaleCutIgnored) => Ok(Placed::default()),
+                _ => Err(error),
+            });
+            match sent {
+                Ok(written) => {
+                    let number = match durability {
+                        Durability::Now => self.next_number(),
+                        Durability::Later => self.note_acknowledged(file, chain, written.epoch),
+                    };
+                    note_tail(file, &run, written.version);
+                    let bases = self.note_bases(file, (chain, run.chunk), &conditions, &bases);
+                    return Ok(Written {
+                        run: WrittenRun {
+                            chunk: run.chunk,
+                            first: run.first,
+                            blocks: run.blocks(),
+                            version: written.version,
+                            bases,
+                        },
+                        cut,
+                        number,
+                    });
+                }
+                // Another mount wrote to one of the blocks since its base was read, so read, merge
+                // and write again.
+                Err(error) if error.code == ErrorCode::ConditionFailed && Instant::now() < deadline => {}
+                Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
+                    self.learn_of_cut(file, &run, error, deadline).await?;
+                }
+                Err(error) => return Err(error),
+            }
+            from = BaseFrom::Chain;
+            attempt += 1;
+            tokio::time::sleep(dfs_file::retry::pause(attempt) / 8).await;
+        }
+    }
+
+    /// Records what a run was written on. That is done only after the write, because the chunk is
+    /// then known to have seen no cut that this mount does not know of.
+    fn note_bases(
+        &self,
+        file: &FileState,
+        (chain, chunk): (ChainId, ChunkIndex),
+        conditions: &[BlockCondition],
+        bases: &[Vec<u8>],
+    ) -> Vec<Base> {
+        let spans = self.chunks.routing().kept_spans(chain, file.write_level);
+        let mut inner = file.inner.lock();
+        let note = |(&BlockCondition { block, version }, base): (&BlockCondition, &Vec<u8>)| {
+            inner.found(&file.layout, (chain, chunk, block), version, base, &spans);
+            Base {
+                block,
+                version,
+                length_bytes: base.len(),
+            }
+        };
+        conditions.iter().zip(bases).map(note).collect()
+    }
+
+    /// Another mount has cut the file. If this run extends it, that may have been to keep the run
+    /// out, so it must be checked again.
+    async fn learn_of_cut(&self, file: &FileState, run: &PlannedRun, error: Error, deadline: Instant) -> Result<()> {
+        let end = file.layout.block_start(run.chunk, run.first) + run.data.len() as u64;
+        if Self::is_within(file, end) {
+            self.refresh(file, deadline).await
+        } else {
+            Err(error)
+        }
+    }
+
+    /// Fills in the missing parts of partially written blocks. Returns the bases, and the
+    /// conditions under which they are valid.
+    async fn merge_bases(
+        &self,
+        file: &FileState,
+        chain: ChainId,
+        run: &mut PlannedRun,
+        from: BaseFrom,
+        deadline: Instant,
+    ) -> Result<(Vec<BlockCondition>, Vec<Vec<u8>>)> {
+        let chunk = ChunkId::new(file.data, run.chunk);
+        let mut conditions = Vec::with_capacity(run.partial.len());
+        let mut bases = Vec::with_capacity(run.partial.len());
+        let partial: Vec<BlockIndex> = run.partial.keys().copied().collect();
+        for block in partial {
+            let (version, base) = self.base_of(file, chain, chunk, block, from, deadline).await?;
+            self.check_within(file, (run.chunk, block), base.len(), deadline)
+                .await?;
+            run.merge(block, &base);
+            conditions.push(BlockCondition { block, version });
+            bases.push(base);
+        }
+        Ok((conditions, bases))
+    }
+
+    /// Checks that the file reaches to the end of a block that was found. If not, the block
+    /// contains what another mount left beyond the end of the file.
+    async fn check_within(
+        &self,
+        file: &FileState,
+        (index, block): (ChunkIndex, BlockIndex),
+        length: usize,
+        deadline: Instant,
+    ) -> Result<()> {
+        let end = file.layout.block_start(index, block) + length as u64;
+        if length == 0 || end <= file.inner.lock().stable_length() {
+            return Ok(());
+        }
+        self.refresh(file, deadline).await?;
+        if end <= file.inner.lock().stable_length() {
+            return Ok(());
+        }
+        Err(Reason::WrittenBeyondEnd {
+            inode: file.inode,
+            chunk: index,
+            block,
+        }
+        .into())
+    }
+
+    /// Seals a run and sends it to its chain, which applies it if the blocks are at the versions in
+    /// `conditions`.
+    pub(super) async fn send_run(
+        &self,
+        file: &FileState,
+        chain: ChainId,
+        run: &PlannedRun,
+        (conditions, cut): (Vec<BlockCondition>, CutEpoch),
+        durability: Durability,
+        deadline: Instant,
+    ) -> Result<Placed> {
+        let mutation = Mutation::Write {
+            first: run.first,
+            blocks: run.blocks(),
+            last_length_bytes: run.last_length_bytes(),
+            conditions: if planted::is(Bug::ConditionDropped) {
+                Vec::new()
+            } else {
+                conditions
+            },
+        };
+        let mut sealed = Vec::with_capacity(run.data.len() + run.blocks() as usize * SEAL_SIZE_BYTES);
+        file.cipher
+            .seal(run.chunk, run.first, &run.data, &self.nonces, &mut sealed)
+            .map_err(Error::from)?;
+        let chunk = ChunkId::new(file.data, run.chunk);
+        let how = (file.write_level, durability);
+        self.chunks
+            .mutate(
+                chain,
+                (file.inode, chunk),
+                (file.session, cut),
+                how,
+                &mutation,
+                Bytes::from(sealed),
+                deadline,
+            )
+            .await
+    }
+
+    /// The present content of a partially written block, and its version.
+    async fn base_of(
+        &self,
+        file: &FileState,
+        chain: ChainId,
+        chunk: ChunkId,
+        block: BlockIndex,
+        from: BaseFrom,
+        deadline: Instant,
+    ) -> Result<(ChunkVersion, Vec<u8>)> {
+        if from == BaseFrom::Memory {
+            let inner = file.inner.lock();
+            let start = file.layout.block_start(chunk.index, block);
+            // Beyond the end it is useless, because the file was truncated since.
+            if let Some(tail) = &inner.tail
+                && tail.chunk == chunk.index
+                && tail.block == block
+                && start + tail.content.len() as u64 <= inner.stable_length()
+            {
+                return Ok((tail.version, tail.content.clone()));
+            }
+            if start >= inner.stable_length() {
+                return Ok((ChunkVersion::NONE, Vec::new()));
+            }
+        }
+        self.read_block(file, chain, chunk, block, deadline).await
+    }
+}
+
+/// Remembers a short last block as the base of the next append.
+fn note_tail(file: &FileState, run: &PlannedRun, version: ChunkVersion) {
+    let last = BlockIndex(run.first.0 + run.blocks().saturating_sub(1));
+    let content = run.block(last);
+    let short = content.len() < BLOCK_SIZE_BYTES;
+    let mut inner = file.inner.lock();
+    if short {
+        inner.tail = Some(Tail {
+            chunk: run.chunk,
+            block: last,
+            version,
+            content: content.to_vec(),
+        });
+    } else if inner.tail.as_ref().is_some_and(|tail| {
+        tail.chunk == run.chunk && (run.first.0..run.first.0 + run.blocks()).contains(&tail.block.0)
+    }) {
+        inner.tail = None;
+    }
+}
