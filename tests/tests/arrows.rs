@@ -102,6 +102,7 @@ const ARROWS: &[(&str, &[&str])] = &[
 const TEST_ARROWS: &[(&str, &str)] = &[
     // They compare what a mount predicts with what the metadata group does.
     ("dfs-client", "dfs-namespace"),
+    ("dfs-client", "dfs-audit"),
 ];
 
 /// Modules with decision logic: files, or folders with everything in them.

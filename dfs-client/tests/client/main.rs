@@ -8,3 +8,4 @@ mod files;
 mod harness;
 mod model;
 mod model_regressions;
+mod sharing;

@@ -11,13 +11,10 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use crate::harness::cluster::Servers;
+use crate::harness::from_environment;
 use crate::harness::program::{self, Program};
 use crate::harness::run::run;
 use crate::harness::shrink::shrink;
-
-fn from_environment(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().unwrap())
-}
 
 fn servers(program: &Program) -> Servers {
     match std::env::var("MODEL_SERVERS").as_deref() {

@@ -145,11 +145,7 @@ impl Cluster {
                 other => panic!("{other:?}"),
             },
             MetaRequest::CloseSession { session } => {
-                self.submit(CommandKind::EndSessions {
-                    sessions: vec![session],
-                });
-                self.inner().sessions.live.remove(&session);
-                self.end_leases(session);
+                self.end_session(session);
                 Ok(MetaResponse::SessionClosed)
             }
             MetaRequest::KeepAlive(message) => {
@@ -219,6 +215,30 @@ impl Cluster {
         }
     }
 
+    fn end_session(&self, session: SessionId) {
+        self.submit(CommandKind::EndSessions {
+            sessions: vec![session],
+        });
+        self.inner().sessions.live.remove(&session);
+        self.end_leases(session);
+    }
+
+    /// Ends the sessions of the mount with this label.
+    pub fn evict(&self, label: &str) {
+        for info in self.state.sessions().unwrap().iter().filter(|info| info.label == label) {
+            self.log(|| format!("session {} is evicted", info.session));
+            self.end_session(info.session);
+        }
+    }
+
+    /// A new leader begins, without what the last one had in memory. The caller must have dropped
+    /// the requests that were in progress there.
+    pub fn elect(&self) {
+        self.log(|| "a new leader".to_owned());
+        self.wants.0.send_replace(BTreeMap::new());
+        self.begin_term();
+    }
+
     pub async fn propose(&self, kind: CommandKind) -> Result<Outcome> {
         let until = Instant::now() + OBSTACLE_TIME;
         loop {
@@ -256,6 +276,7 @@ impl Cluster {
             if since.elapsed() >= Duration::from_millis(HOLD_TAKEN_MS) {
                 self.log(|| format!("a hold is taken: {hold:?}"));
                 self.submit(CommandKind::Release(hold));
+                self.lapse(hold.session);
                 break;
             }
             if Instant::now() >= until {

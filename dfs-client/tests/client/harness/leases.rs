@@ -306,6 +306,16 @@ impl Cluster {
         ))
     }
 
+    pub fn lapse(&self, session: SessionId) {
+        self.caching.table.lock().lapse(self.now_ms(), session);
+    }
+
+    pub fn begin_term(&self) {
+        let live = self.state.sessions().unwrap().into_iter().map(|info| info.session);
+        let mut table = self.caching.table.lock();
+        *table = LeaseTable::new(table.term() + 1, self.now_ms(), live);
+    }
+
     pub fn end_leases(&self, session: SessionId) {
         self.caching.table.lock().ended(session);
         self.tick();

@@ -31,3 +31,7 @@ pub mod run;
 pub mod shrink;
 pub mod storage;
 pub mod wire;
+
+pub fn from_environment(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |text| text.parse().unwrap())
+}

@@ -242,7 +242,7 @@ fn credentials() -> Credentials {
     .clone()
 }
 
-fn options(m: u8) -> ClientOptions {
+pub fn options(label: String) -> ClientOptions {
     let config = ClusterConfig {
         cluster: CLUSTER.to_string(),
         credentials: "unused".into(),
@@ -254,11 +254,7 @@ fn options(m: u8) -> ClientOptions {
         }],
     };
     let ring = Keyring::from(&RootKey::from_bytes([3; 32]));
-    let mut options = ClientOptions::new(config, credentials(), ring, format!("mount-{m}"));
-    if m == FORGETFUL {
-        options.kept_bytes = 0;
-    }
-    options
+    ClientOptions::new(config, credentials(), ring, label)
 }
 
 fn file_name(f: u8) -> ValidName {
@@ -294,7 +290,11 @@ impl Run {
             *id - 4
         };
         let wire = Wire::new(&self.cluster, self.seed ^ (id as u64 + 1).wrapping_mul(0x9e37_79b9));
-        let client = Client::connect_over(options(m), Arc::new(End(Arc::clone(&wire)))).await;
+        let mut options = options(format!("mount-{m}"));
+        if m == FORGETFUL {
+            options.kept_bytes = 0;
+        }
+        let client = Client::connect_over(options, Arc::new(End(Arc::clone(&wire)))).await;
         let client = client.map_err(|error| format!("mount {m} cannot start: {error}"))?;
         let mounted = Mounted {
             client,

@@ -1,0 +1,95 @@
+//! The simulator of mounts: two to six real clients share a few files and names, while mounts are
+//! paused, cut off, killed and evicted, and the metadata leader changes.
+//!
+//! The model test runs one call after the other and knows what each byte may be after any fault.
+//! Here all mounts work at once, each on a clock of its own, and every answer must be exact.
+//!
+//! - `plan`: the calls and faults of a seed; `process`: makes the calls, and records them;
+//! - `machine`: a mount with its clock; `network`: the messages in flight; `world`: advances all;
+//! - `history`: what was recorded; `invariants`: judges it.
+//!
+//! `SHARING_SEEDS` is the number of seeds (1,000 by default) and `SHARING_FROM` the first. A seed
+//! fixes the calls, the faults and the delays, but tokio wakes tasks that wait for the same event
+//! in a random order. So `replay` runs the seed `SHARING_FROM` until it fails, and prints that run.
+
+#![allow(unreachable_pub, reason = "a module of tests")]
+
+mod history;
+mod invariants;
+mod machine;
+mod network;
+mod plan;
+mod process;
+mod world;
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use crate::harness::from_environment;
+use plan::{FaultKind, Plan};
+use world::{Log, run};
+
+#[test]
+fn mounts_that_share_files_see_each_others_changes_through_all_faults() {
+    let count = from_environment("SHARING_SEEDS", 1_000);
+    let first = from_environment("SHARING_FROM", 1);
+    let started = Instant::now();
+    let (mut calls, mut simulated_ms) = (0, 0);
+    let mut failed: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for seed in first..first + count {
+        let outcome = run(&Plan::draw(seed), Log::Off);
+        calls += outcome.calls;
+        simulated_ms += outcome.simulated_ms;
+        let Err(violation) = outcome.verdict else { continue };
+        println!("seed {seed}: {violation}");
+        failed.entry(violation.invariant).or_default().push(seed);
+    }
+    let (seconds, minutes) = (started.elapsed().as_secs(), simulated_ms / 60_000);
+    let violations: usize = failed.values().map(Vec::len).sum();
+    println!("{count} seeds, {minutes} simulated minutes, {calls} calls, {violations} violations, {seconds} s");
+    assert!(failed.is_empty(), "{failed:?}");
+}
+
+/// A handle of an evicted session must not begin a cut of its file. It could not end it, and would
+/// keep all other mounts from appending.
+#[test]
+fn appenders_go_on_beside_one_that_was_stopped_or_evicted() {
+    for kind in [FaultKind::Pause, FaultKind::Evict] {
+        for seed in 1..=150 {
+            if let Err(violation) = run(&Plan::of_appenders(seed, kind), Log::Off).verdict {
+                panic!("{kind:?}, seed {seed}: {violation}");
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "shows the events of a seed that has failed"]
+fn replay() {
+    let plan = Plan::draw(from_environment("SHARING_FROM", 1));
+    let mut runs = (0..500).map(|_| run(&plan, Log::On));
+    if let Some(outcome) = runs.find(|outcome| outcome.verdict.is_err()) {
+        panic!("{}\n{}", outcome.log.join("\n"), outcome.verdict.unwrap_err());
+    }
+}
+
+/// Each bug that can be planted in leases is found. Needs `--features planted`.
+#[cfg(feature = "planted")]
+#[test]
+fn planted_bugs_are_found() {
+    use dfs_common::planted::{Bug, plant};
+
+    let most = from_environment("SHARING_SEEDS", 5_000);
+    println!("| bug | what it does | seeds | as |\n|---|---|---|---|");
+    let mut missed = Vec::new();
+    for &bug in Bug::LEASES {
+        plant(Some(bug));
+        let found = (1..=most).find_map(|seed| Some((seed, run(&Plan::draw(seed), Log::Off).verdict.err()?)));
+        plant(None);
+        match found {
+            Some((seed, violation)) => println!("| `{bug:?}` | {} | {seed} | {} |", bug.name(), violation.invariant),
+            None => missed.push(bug),
+        }
+    }
+    assert!(missed.is_empty(), "not found: {missed:?}");
+}
