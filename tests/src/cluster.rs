@@ -256,13 +256,18 @@ impl DevCluster {
 
     /// Mounts the same cluster again.
     pub fn mount_again(&mut self) -> PathBuf {
+        self.mount_again_with("defaults")
+    }
+
+    /// The same with these options.
+    pub fn mount_again_with(&mut self, options: &str) -> PathBuf {
         let at = self
             .directory
             .path()
             .join(format!("mnt{}", self.extra_mounts.len() + 2));
         fs::create_dir(&at).expect("a fresh directory");
         let config = self.config();
-        let _ = dfs(["mount", "--cluster", text(&config), text(&at)]).expect_ok("a second mount");
+        let _ = dfs(["mount", "--cluster", text(&config), text(&at), "-o", options]).expect_ok("a second mount");
         self.extra_mounts.push(at.clone());
         at
     }

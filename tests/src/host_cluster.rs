@@ -174,6 +174,20 @@ impl HostCluster {
         shell(&format!("umount -l {}", mount.at.display()));
     }
 
+    pub fn signal_mount(&self, number: usize, signal: &str) {
+        shell(&format!("kill -{signal} {}", self.mounts[number].child.id()));
+    }
+
+    /// A mount's machine loses every packet, in both directions.
+    pub fn cut_mount(&self, number: usize) {
+        let all = ["drop".to_owned()];
+        self.hosts.set_rules(7 + number, &all, &all);
+    }
+
+    pub fn reconnect_mount(&self, number: usize) {
+        self.hosts.clear_rules(7 + number);
+    }
+
     /// Mounts a killed mount again at the same place.
     pub fn mount_again(&mut self, number: usize) {
         let at = self.mounts[number].at.clone();

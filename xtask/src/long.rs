@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail};
 
-use crate::run::{cargo, cargo_with, harness, sim};
+use crate::run::{cargo, cargo_with, harness, planted_in_client, sim};
 
 struct Long {
     name: &'static str,
@@ -46,6 +46,35 @@ const ALL: &[Long] = &[
         run: |more| sim(&with(&["--seeds", "100000"], more)),
     },
     Long {
+        name: "programs",
+        takes: "75 min",
+        what: "1,000,000 random programs on the client",
+        run: |more| client_test(("MODEL_PROGRAMS", "1000000"), "model::random_programs", more),
+    },
+    Long {
+        name: "sharing",
+        takes: "20 min",
+        what: "100,000 seeds of the simulator of mounts; or --planted, for its planted bugs",
+        run: |more| match more {
+            [option] if option == "--planted" => planted_in_client("sharing::planted"),
+            _ => client_test(("SHARING_SEEDS", "100000"), "sharing::mounts", more),
+        },
+    },
+    Long {
+        name: "posix",
+        takes: "some hours",
+        what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 200 mounts, a million files; or the tests that you name",
+        run: |more| {
+            let first = "test --release --workspace --test e2e -- --ignored --nocapture --test-threads 1";
+            cargo(
+                &first
+                    .split(' ')
+                    .chain(more.iter().map(String::as_str))
+                    .collect::<Vec<_>>(),
+            )
+        },
+    },
+    Long {
         name: "fuzz",
         takes: "25 min",
         what: "damaged bytes for every decoder of disk and wire, 30 s each; or --seconds N",
@@ -58,6 +87,26 @@ const ALL: &[Long] = &[
         run: deny,
     },
 ];
+
+/// Runs a test of the client with a count, which is the one argument if there is one.
+fn client_test((variable, count): (&str, &str), test: &str, more: &[String]) -> Result<()> {
+    let count = match more {
+        [] => count,
+        [count] if count.parse::<u64>().is_ok() => count,
+        _ => bail!("the only argument is a number, {count} by default"),
+    };
+    let arguments = [
+        "test",
+        "--release",
+        "--workspace",
+        "--test",
+        "client",
+        "--",
+        "--nocapture",
+        test,
+    ];
+    cargo_with(&[(variable, count.as_ref())], &arguments)
+}
 
 /// Tests of private decoders are in a module `decoders`, or their names begin with `damaged_`.
 fn fuzz(more: &[String]) -> Result<()> {

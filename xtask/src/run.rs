@@ -53,6 +53,18 @@ pub(crate) fn sim(arguments: &[String]) -> Result<()> {
     run("dfs-sim", arguments)
 }
 
+/// Builds the client's tests with planted bugs, and runs one that searches for them.
+pub(crate) fn planted_in_client(test: &str) -> Result<()> {
+    let crates = PLANTED_CRATES.iter().map(|(name, _)| *name).chain(["dfs-client"]);
+    let quickly: Vec<_> = crates
+        .map(|name| format!("profile.release.package.{name}.opt-level=1"))
+        .collect();
+    let mut arguments = vec!["test", "--release", "--workspace", "--test", "client"];
+    arguments.extend(["--features", "dfs-client/planted"]);
+    arguments.extend(quickly.iter().flat_map(|setting| ["--config", setting.as_str()]));
+    cargo(&[&arguments[..], &["--", "--nocapture", test]].concat())
+}
+
 /// Builds the servers and the harness, and runs one of its binaries.
 pub(crate) fn harness(binary: &str, arguments: &[String]) -> Result<()> {
     cargo(HARNESS)?;

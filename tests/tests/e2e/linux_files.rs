@@ -81,6 +81,12 @@ for path in "a/b", "a/b/file":
     opened = libc.open_by_handle_at(root, ctypes.byref(handle), os.O_RDONLY)
     assert opened >= 0, (path, os.strerror(ctypes.get_errno()))
     print(os.read(opened, 10) if path.endswith("file") else os.listdir(opened))
+    os.close(opened)
+
+os.unlink(sys.argv[1] + "/a/b/file")
+with open("/proc/sys/vm/drop_caches", "w") as caches: caches.write("3")
+assert libc.open_by_handle_at(root, ctypes.byref(handle), os.O_RDONLY) < 0, "a removed file"
+assert ctypes.get_errno() == 116, "ESTALE"
 "#;
 
 #[test]

@@ -1,4 +1,5 @@
 //! Third-party test suites of file systems. They are crates, installed on first use.
+#![expect(clippy::print_stdout, reason = "the figures are for whoever runs this")]
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -107,9 +108,8 @@ fn pjdfstest_finds_nothing_in_modes_and_owners_over_two_mounts() {
 
 /// `fsx` compares a file with a copy in memory after thousands of random reads, writes, truncations
 /// and mappings.
-#[test]
-fn fsx_reads_what_it_wrote() {
-    const SEEDS: u64 = 4;
+fn fsx(seeds: u64, operations: u64) {
+    const TOGETHER: u64 = 4;
     const WEIGHTS: [&str; 14] = [
         "close_open",
         "invalidate",
@@ -133,7 +133,7 @@ fn fsx_reads_what_it_wrote() {
     fs::write(&configuration, format!("flen = 1048576\n[weights]\n{weights} = 1.0\n")).unwrap();
     let run = |seed: u64| {
         shell(&format!(
-            "{} -q -f {} -N 3000 -S {seed} -P {} {}/fsx-{seed}",
+            "{} -q -f {} -N {operations} -S {seed} -P {} {}/fsx-{seed}",
             program.display(),
             configuration.display(),
             cluster.data.display(),
@@ -141,8 +141,71 @@ fn fsx_reads_what_it_wrote() {
         ))
     };
     thread::scope(|scope| {
-        for seed in 1..=SEEDS {
-            scope.spawn(move || run(seed));
+        for first in 1..=TOGETHER {
+            scope.spawn(move || {
+                (first..=seeds)
+                    .step_by(TOGETHER as usize)
+                    .for_each(|seed| drop(run(seed)));
+            });
         }
     });
+    println!("fsx: {seeds} seeds of {operations} operations");
+}
+
+#[test]
+fn fsx_reads_what_it_wrote() {
+    fsx(4, 3_000);
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn fsx_reads_what_it_wrote_with_a_hundred_seeds() {
+    fsx(100, 10_000);
+}
+
+/// Runs a script of tests/suites on a new cluster. It fails if its programs do.
+fn script(name: &str) {
+    let cluster = DevCluster::up_alone();
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites").join(name);
+    let mut bash = Command::new("bash");
+    bash.args(["-euo", "pipefail"]).arg(script).current_dir(cluster.local());
+    bash.env("MOUNT", &cluster.mount).env("DATA", &cluster.data);
+    let status = bash.env("DFS", dfs_tests::process::dfs_binary()).status().unwrap();
+    assert!(status.success(), "{name}: {status}");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn stress_ng_passes_as_on_the_local_disk() {
+    script("stress-ng.sh");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn cpython_passes_as_on_the_local_disk() {
+    script("cpython.sh");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn git_and_sqlite_work_from_four_processes() {
+    script("git-and-sqlite.sh");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn pgbench_loses_nothing_while_servers_die() {
+    script("pgbench.sh");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn two_hundred_mounts_share_a_directory() {
+    script("many-mounts.sh");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn a_directory_takes_a_million_files() {
+    script("large-directory.sh");
 }
