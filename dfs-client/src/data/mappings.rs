@@ -148,7 +148,12 @@ impl Mount {
         let dropped =
             async { while !file.inner.lock().page_time.has_dropped(foreign) && progress.changed().await.is_ok() {} };
         // A page that is being read or written is dropped only afterwards.
-        let _ = tokio::time::timeout(PATIENCE, dropped).await;
+        if tokio::time::timeout(PATIENCE, dropped).await.is_err() {
+            tracing::warn!(
+                inode = file.inode.0,
+                "the kernel has not dropped its pages in time, so a read may miss another mount's write"
+            );
+        }
     }
 
     pub(super) fn drop_pages_soon(self: &Arc<Self>, file: &Arc<FileState>) {
