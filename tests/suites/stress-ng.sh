@@ -19,7 +19,8 @@ for stressor in ${STRESSORS:-$(stress-ng --class 'filesystem?' 2>&1 | cut -d: -f
     said=$(grep -E -i -m 2 'skip|fail' "$stressor.log" || echo 'it did not end')
     if stress . "$stressor" && ! grep -q -i 'skip' "$stressor.log"; then
         echo "$stressor: $said"
-        grep -q -i 'skip' <<< "$said" || failed+=("$stressor")
+        # The kernel does not pass FIEMAP on to a FUSE file system.
+        [ "$stressor" = fiemap ] || failed+=("$stressor")
     else
         echo "$stressor: does not run on the local disk either"
     fi
