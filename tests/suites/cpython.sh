@@ -6,7 +6,8 @@ run() { # directory, log
     mkdir "$1"
     for module in $modules; do
         (cd "$1" && TMPDIR=$1 /usr/bin/python3 -m test -v "test_$module" 2>&1 || true) > "$2.$module"
-        echo "$module: $(grep -E '^(Ran [0-9]+ tests?|OK|FAILED)' "$2.$module" | sed 's/ in .*//' | xargs)"
+        summary=$(grep -E '^(Ran [0-9]+ tests?|OK|FAILED)' "$2.$module" || true)
+        echo "$module: $(sed 's/ in .*//' <<< "$summary" | xargs)"
     done > "$2"
 }
 run "$PWD/local" local.log &
