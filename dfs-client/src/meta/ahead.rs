@@ -442,6 +442,11 @@ impl Ahead {
         self.inner.lock().held.clear();
     }
 
+    /// See [`Held::end_epoch`].
+    pub(super) fn end_epoch(&self) {
+        self.inner.lock().held.end_epoch();
+    }
+
     /// Must be called after the last close of a file.
     pub(super) fn closed(&self, inode: InodeId) {
         self.inner.lock().held.closed(inode);

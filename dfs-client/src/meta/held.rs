@@ -18,6 +18,7 @@ mod create;
 mod directory;
 mod edit;
 mod existing;
+mod filters;
 mod names;
 mod overlaps;
 
@@ -32,6 +33,7 @@ use dfs_common::{ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, Place, Sess
 use super::opens::OpenSet;
 use crate::options::IfExists;
 use directory::Existing;
+use filters::NameFilter;
 use overlaps::{Overlaps, Scope};
 
 pub(crate) use directory::{Known, Missing, Target};
@@ -150,11 +152,13 @@ pub(crate) struct Held {
     /// The targets of symlinks that were created here.
     targets: BTreeMap<InodeId, Vec<u8>>,
     overlaps: Overlaps,
+    /// The newest first. They outlast an epoch that ends in order.
+    filters: Vec<NameFilter>,
 }
 
 impl Held {
     pub(crate) fn begin(&mut self, reservation: Reservation) {
-        if self.epoch != Some(reservation.epoch) {
+        if self.epoch.is_some_and(|epoch| epoch != reservation.epoch) {
             self.clear();
         }
         self.epoch = Some(reservation.epoch);
@@ -175,6 +179,7 @@ impl Held {
         self.away.clear();
         self.parents.clear();
         self.targets.clear();
+        self.filters.clear();
     }
 
     pub(crate) const fn epoch(&self) -> Option<HoldEpoch> {
@@ -325,7 +330,9 @@ impl Held {
             .get(&parent)
             .is_some_and(|held| held.kind == FileKind::Directory);
         let may_exist = || self.names.get(&parent).is_some_and(|names| names.contains_key(name));
-        is_directory && !may_exist() && (self.is_complete(parent) || self.is_absent((parent, name)))
+        let is_known =
+            || self.is_complete(parent) || self.is_absent((parent, name)) || self.is_filtered_out(parent, name);
+        is_directory && !may_exist() && is_known()
     }
 
     /// All names of a directory that was created here with their attributes, if the table has them.
@@ -411,7 +418,14 @@ impl Held {
         if self.epoch.is_none() {
             return Outcome::NotHere;
         }
-        let made = match op {
+        match self.keeping_filters(op, |held| held.make(setting, caller, op)) {
+            Ok(foreseen) => Outcome::Foreseen(Box::new(foreseen)),
+            Err(outcome) => outcome,
+        }
+    }
+
+    fn make(&mut self, setting: Setting<'_>, caller: Caller, op: &NamespaceOp) -> Made {
+        match op {
             NamespaceOp::Create {
                 parent,
                 name,
@@ -445,10 +459,6 @@ impl Held {
                 cut: None,
             } => self.extend(setting, caller, *inode, *length_bytes, *mtime),
             _ => Err(Outcome::NotHere),
-        };
-        match made {
-            Ok(foreseen) => Outcome::Foreseen(Box::new(foreseen)),
-            Err(outcome) => outcome,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that changes computed by a mount have the same outcome at the metadata group. Both make
 //! the same random changes.
 
+mod filters;
 mod names;
 mod overlaps;
 

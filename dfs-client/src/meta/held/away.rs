@@ -61,6 +61,7 @@ impl Held {
         present: &[Attributes],
     ) {
         self.end(departed);
+        self.count_in_filter(op, change);
         if departed.epoch != self.epoch {
             return;
         }

@@ -1,0 +1,128 @@
+//! Bloom filters of the names in large directories.
+//!
+//! The table forgets all names at the end of an epoch. Without a filter, a mount that fills a large
+//! directory would from then on have to ask the leader about each new name.
+//!
+//! Invariant: if a directory's change counter equals that of its filter, the filter has all its
+//! names. The filter counts only this mount's changes, so after any other the two differ for good.
+
+use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
+use dfs_common::{InodeId, ValidName};
+
+use super::Held;
+
+/// Directories with fewer names get no filter.
+const NAMES_MIN: usize = 2_048;
+
+/// With more filters, the oldest is dropped.
+const FILTERS_MAX: usize = 8;
+
+/// One MiB. With a million names, the leader is asked about 2 % of the new ones.
+const BITS: usize = 1 << 23;
+const BITS_PER_NAME: usize = 4;
+
+/// The names that a directory may have.
+#[derive(Debug)]
+pub(super) struct NameFilter {
+    directory: InodeId,
+    change: u64,
+    bits: Vec<u8>,
+}
+
+impl NameFilter {
+    fn of<'a>(directory: &Attributes, names: impl Iterator<Item = &'a ValidName>) -> Self {
+        let mut filter = Self {
+            directory: directory.inode,
+            change: directory.change,
+            bits: vec![0; BITS / 8],
+        };
+        names.for_each(|name| filter.add(name));
+        filter
+    }
+
+    fn add(&mut self, name: &ValidName) {
+        for bit in bits_of(name) {
+            self.bits[bit / 8] |= 1 << (bit % 8);
+        }
+    }
+
+    fn add_names_of(&mut self, op: &NamespaceOp) {
+        let directory = self.directory;
+        let names = op.names().filter(|(parent, _)| *parent == directory);
+        names.for_each(|(_, name)| self.add(name));
+    }
+
+    fn may_have(&self, name: &ValidName) -> bool {
+        bits_of(name)
+            .iter()
+            .all(|bit| self.bits[bit / 8] & (1 << (bit % 8)) != 0)
+    }
+}
+
+fn bits_of(name: &ValidName) -> [usize; BITS_PER_NAME] {
+    let hash = blake3::hash(name.as_bytes());
+    let (words, _) = hash.as_bytes().as_chunks();
+    std::array::from_fn(|at| u32::from_le_bytes(words[at]) as usize % BITS)
+}
+
+impl Held {
+    /// Like [`Held::clear`], but keeps filters of large directories. The group must have accepted
+    /// every change that was made here.
+    pub(crate) fn end_epoch(&mut self) {
+        let mut filters = std::mem::take(&mut self.filters);
+        let large = self.names.iter();
+        let large = large.filter(|&(&directory, names)| names.len() >= NAMES_MIN && self.is_complete(directory));
+        for (directory, names) in large {
+            if let Some(attributes) = self.inodes.get(directory) {
+                filters.retain(|filter| filter.directory != *directory);
+                filters.insert(0, NameFilter::of(attributes, names.keys()));
+                filters.truncate(FILTERS_MAX);
+            }
+        }
+        self.clear();
+        self.filters = filters;
+    }
+
+    fn is_current(&self, filter: &NameFilter) -> bool {
+        let directory = self.inodes.get(&filter.directory);
+        directory.is_some_and(|directory| directory.change == filter.change)
+    }
+
+    /// Whether the filter of a held directory shows that it has no such name.
+    pub(super) fn is_filtered_out(&self, directory: InodeId, name: &ValidName) -> bool {
+        let filter = self.filters.iter().find(|filter| filter.directory == directory);
+        filter.is_some_and(|filter| self.is_current(filter) && !filter.may_have(name))
+    }
+
+    /// Makes the change `op` here, by `make`. Filters that were current stay so.
+    pub(super) fn keeping_filters<T>(&mut self, op: &NamespaceOp, make: impl FnOnce(&mut Self) -> T) -> T {
+        let mut were_current = [false; FILTERS_MAX];
+        for (was_current, filter) in were_current.iter_mut().zip(&self.filters) {
+            *was_current = self.is_current(filter);
+        }
+        let made = make(self);
+        for (was_current, filter) in were_current.into_iter().zip(&mut self.filters) {
+            if was_current && let Some(directory) = self.inodes.get(&filter.directory) {
+                filter.change = directory.change;
+                filter.add_names_of(op);
+            }
+        }
+        made
+    }
+
+    /// The group has made a change that this mount sent, as it does between two epochs.
+    pub(super) fn count_in_filter(&mut self, op: &NamespaceOp, change: &NamespaceChange) {
+        if !matches!(
+            change,
+            NamespaceChange::Entry { created: true, .. } | NamespaceChange::Removed { .. }
+        ) {
+            return;
+        }
+        for filter in &mut self.filters {
+            if op.parents().any(|parent| parent == filter.directory) {
+                filter.change += 1;
+                filter.add_names_of(op);
+            }
+        }
+    }
+}
