@@ -28,6 +28,10 @@ const HEDGE_AFTER: Duration = Duration::from_millis(250);
 const HEDGE_EVERY: Duration = Duration::from_millis(60);
 const HEDGE_TIME: Duration = Duration::from_millis(300);
 
+/// A leader that has answered any request within this time is only busy, so the others are not
+/// asked. With many mounts, those requests would take the processors that it needs.
+const ONLY_BUSY: Duration = Duration::from_millis(400);
+
 /// Each timeout doubles the time for the next attempt, up to this, in case the leader is slow.
 const MAX_ATTEMPT: Duration = Duration::from_millis(5_600);
 
@@ -35,6 +39,8 @@ const MAX_ATTEMPT: Duration = Duration::from_millis(5_600);
 pub(crate) struct Leader {
     network: ClientNetwork,
     search: Mutex<LeaderSearch>,
+    /// The server that has answered as the leader last, and when.
+    heard: Mutex<Option<(MetaId, Instant)>>,
     started: Instant,
 }
 
@@ -49,6 +55,7 @@ impl Leader {
         Self {
             network,
             search: Mutex::new(search),
+            heard: Mutex::default(),
             started: Instant::now(),
         }
     }
@@ -117,7 +124,12 @@ impl Leader {
                 };
                 let time = (attempt_time + patience).min(remaining);
                 let answer = match self.ask_with_hedge(server, request, time, patience).await {
-                    Heard::First(answer) => answer,
+                    Heard::First(answer) => {
+                        if matches!(&answer, Ok(response) if !matches!(response, MetaResponse::NotLeader { .. })) {
+                            *self.heard.lock() = Some((server.0, Instant::now()));
+                        }
+                        answer
+                    }
                     Heard::Other(by, answer) => {
                         // The fate of the first attempt is unknown.
                         repeated = true;
@@ -198,7 +210,10 @@ impl Leader {
         let others = self.search.lock().others(first.0);
         let mut pause = HEDGE_AFTER + patience;
         for &other in others.iter().cycle() {
-            let second = || self.network.meta(other, request, HEDGE_TIME + patience);
+            let second = || async move {
+                self.silence_of(first.0).await;
+                self.network.meta(other, request, HEDGE_TIME + patience).await
+            };
             let answer = match hedge(preferred.as_mut(), pause, second).await {
                 Hedged::First(answer) => return Heard::First(answer),
                 Hedged::Second(answer) => answer,
@@ -223,6 +238,17 @@ impl Leader {
             }
         }
         Heard::First(preferred.await)
+    }
+
+    /// Waits until this server has not answered anything for [`ONLY_BUSY`].
+    async fn silence_of(&self, server: MetaId) {
+        loop {
+            let heard = *self.heard.lock();
+            match heard {
+                Some((id, at)) if id == server && at.elapsed() < ONLY_BUSY => tokio::time::sleep(HEDGE_EVERY).await,
+                _ => return,
+            }
+        }
     }
 }
 

@@ -186,7 +186,7 @@ impl Shared {
     ) -> Result<Claimed> {
         let claim = self.leases(|table, now_ms| table.begin(now_ms, by, access, inodes.iter().copied()))?;
         if claim.disturbs() {
-            self.caching.recalled.send_modify(|count| *count += 1);
+            self.caching.wake();
         }
         let claimed = Claimed {
             shared: Arc::clone(self),
@@ -221,7 +221,7 @@ impl Shared {
                 })?
                 .ok_or_else(not_leader)?;
             if wait.recalls {
-                self.caching.recalled.send_modify(|count| *count += 1);
+                self.caching.wake();
             }
             for session in wait.silent {
                 warn!(
@@ -462,11 +462,10 @@ impl Shared {
         let session = question.session;
         check_count(question.writing.len())?;
         self.check_session(session)?;
-        let mut recalled = self.caching.recalled.subscribe();
         let mut leadership = self.consensus.leadership();
         self.leases(|table, _| table.hear(&question))?;
         let until = Instant::now() + wait.min(WAIT_MAX);
-        while !self.leases(|table, _| table.has_recalls(session))? {
+        while let Some(mut recalled) = self.leases(|table, _| self.caching.listen(table, session))? {
             tokio::select! {
                 biased;
                 _ = leadership.wait_for(|now| !now.is_self) => return Err(not_leader()),
@@ -501,7 +500,7 @@ impl Shared {
             .map(|info| info.session)
             .collect();
         self.leases(|table, _| users.iter().for_each(|&session| table.renew(session)))?;
-        self.caching.recalled.send_modify(|count| *count += 1);
+        self.caching.wake();
         Ok(())
     }
 
@@ -514,6 +513,7 @@ impl Shared {
     pub(super) fn end_leases(&self, sessions: &[SessionId]) {
         self.running.ended(sessions);
         let _ = self.leases(|table, _| sessions.iter().for_each(|&session| table.ended(session)));
+        self.caching.wake();
     }
 }
 

@@ -1,5 +1,8 @@
 //! What the leader remembers about caching leases. `caching` uses it.
 
+use std::collections::BTreeMap;
+
+use dfs_common::SessionId;
 use dfs_lease::LeaseTable;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -8,8 +11,9 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub(super) struct Caching {
     pub(super) table: Mutex<Option<LeaseTable>>,
-    /// Ticks when a session has something to drop.
-    pub(super) recalled: watch::Sender<u64>,
+    /// The sessions that wait for a recall. Dropping a sender wakes its session. Locked after
+    /// `table`.
+    listeners: Mutex<BTreeMap<SessionId, watch::Sender<()>>>,
     /// Ticks when a session has dropped something.
     pub(super) forgotten: watch::Sender<u64>,
 }
@@ -18,8 +22,21 @@ impl Caching {
     pub(super) fn new() -> Self {
         Self {
             table: Mutex::new(None),
-            recalled: watch::Sender::new(0),
+            listeners: Mutex::default(),
             forgotten: watch::Sender::new(0),
+        }
+    }
+
+    /// Returns a channel that closes when the session has something to drop. `None`: it has now.
+    pub(super) fn listen(&self, table: &LeaseTable, session: SessionId) -> Option<watch::Receiver<()>> {
+        let subscribe = || self.listeners.lock().entry(session).or_default().subscribe();
+        (!table.has_recalls(session)).then(subscribe)
+    }
+
+    /// Wakes the sessions that have something to drop, and no others: there may be hundreds.
+    pub(super) fn wake(&self) {
+        if let Some(table) = self.table.lock().as_ref() {
+            self.listeners.lock().retain(|&session, _| !table.has_recalls(session));
         }
     }
 }
