@@ -45,9 +45,10 @@ fn mount_of(cluster: &DevCluster) -> Pid {
     Pid::from_raw(cluster.pid("mount").cast_signed()).unwrap()
 }
 
+/// Counts files, since a search that a slow disk has delayed is repeated.
 fn lengths_found(cluster: &DevCluster) -> usize {
     shell(&format!(
-        "cat {}/log/meta-*.log | grep -c 'writer went without a word is found' || true",
+        "cat {}/log/meta-*.log | grep -o 'without a word is found inode=[0-9]*' | sort -u | wc -l",
         cluster.data.display()
     ))
     .trim()

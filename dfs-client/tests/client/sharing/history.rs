@@ -8,6 +8,9 @@ pub const NOTHING: u32 = 0;
 /// A mount has sent a write, and reported it, this long after it returned.
 const SENT_MS: u64 = 1_000;
 
+/// An append is sent this much later if another mount's data lies beyond the end of the file.
+const GARBAGE_MS: u64 = 2_000;
+
 /// After a fault, a mount may wait this long for answers that were lost, and write without leases.
 const RECOVERED_MS: u64 = 5_000;
 
@@ -78,13 +81,25 @@ impl History {
 
     /// Whether a fault may have kept the call's own mount from the cluster.
     pub fn is_disturbed(&self, call: &Recorded) -> bool {
+        let may_leave_garbage = |other: &Recorded| {
+            other.mount != call.mount && other.began < call.ended && self.is_hit_within(other, SENT_MS)
+        };
+        let is_buffered_append = (call.object, call.action) == (Object::Log, Action::Write);
+        self.is_hit_within(call, SENT_MS)
+            || is_buffered_append
+                && self.is_hit_within(call, SENT_MS + GARBAGE_MS)
+                && self.changes(Object::Log).any(may_leave_garbage)
+    }
+
+    /// Whether the call's mount had a fault shortly before it, or up to `after_ms` after it.
+    fn is_hit_within(&self, call: &Recorded, after_ms: u64) -> bool {
         self.faults.iter().any(|fault| {
             let hits = match fault.kind {
                 FaultKind::Election => false,
                 FaultKind::Delay { most_ms } => fault.mount == call.mount && most_ms > 100,
                 _ => fault.mount == call.mount,
             };
-            hits && fault.at_ms <= call.ended.ms + SENT_MS
+            hits && fault.at_ms <= call.ended.ms + after_ms
                 && call.began.ms <= fault.at_ms + fault.lasts_ms + RECOVERED_MS
         })
     }
