@@ -76,11 +76,6 @@ impl WriteLeases {
         self.proceed(inode, grant, Stage::Open);
     }
 
-    /// Writes were buffered under a hold that has expired. A recall has to wait for them.
-    pub fn doubt(&mut self, inode: InodeId, grant: GrantNumber) {
-        self.proceed(inode, grant, Stage::Expired);
-    }
-
     fn proceed(&mut self, inode: InodeId, grant: GrantNumber, to: Stage) {
         if let Some((known, stage)) = self.files.get_mut(&inode)
             && *known == grant

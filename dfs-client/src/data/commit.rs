@@ -325,8 +325,8 @@ impl Buffers for Mount {
         open.iter().any(|file| file.inner.lock().growing.is_some())
     }
 
-    async fn lease_held(self: &Arc<Self>, written: &[InodeId]) {
-        self.lease_held_files(written).await;
+    async fn lease_held(self: &Arc<Self>) {
+        self.lease_held_files().await;
     }
 
     async fn drop_pages(&self, inodes: &[InodeId]) {

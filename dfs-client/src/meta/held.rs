@@ -19,6 +19,7 @@ mod directory;
 mod edit;
 mod existing;
 mod filters;
+mod name_filter;
 mod names;
 mod overlaps;
 
@@ -33,7 +34,7 @@ use dfs_common::{ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, Place, Sess
 use super::opens::OpenSet;
 use crate::options::IfExists;
 use directory::Existing;
-use filters::NameFilter;
+use name_filter::NameFilter;
 use overlaps::{Overlaps, Scope};
 
 pub(crate) use directory::{Known, Missing, Target};

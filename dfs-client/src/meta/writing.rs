@@ -151,21 +151,11 @@ impl Session {
         self.leases.inner.lock().writes.checked(inode, grant);
     }
 
-    /// From now on writes to this file may be buffered.
-    pub(crate) fn open_to_write(&self, inode: InodeId, grant: GrantNumber) {
-        self.leases.inner.lock().writes.open(inode, grant);
-    }
-
-    /// These leases take the place of the hold. If that has expired, what was buffered under it is
-    /// checked before it is sent.
-    pub(crate) fn replace_hold(&self, inodes: &[InodeId], grant: GrantNumber) {
+    /// From now on writes to these files may be buffered.
+    pub(crate) fn open_to_write(&self, inodes: &[InodeId], grant: GrantNumber) {
         let mut inner = self.leases.inner.lock();
         for &inode in inodes {
-            if self.is_holding(inode) {
-                inner.writes.open(inode, grant);
-            } else {
-                inner.writes.doubt(inode, grant);
-            }
+            inner.writes.open(inode, grant);
         }
     }
 

@@ -48,7 +48,7 @@ fn mount_of(cluster: &DevCluster) -> Pid {
 /// Counts files, since a search that a slow disk has delayed is repeated.
 fn lengths_found(cluster: &DevCluster) -> usize {
     shell(&format!(
-        "cat {}/log/meta-*.log | grep -o 'without a word is found inode=[0-9]*' | sort -u | wc -l",
+        "cat {}/log/meta-*.log | grep -o 'without a word is found inode=[0-9]*' | sort -u | wc -l || true",
         cluster.data.display()
     ))
     .trim()

@@ -6,64 +6,17 @@
 //! Invariant: if a directory's change counter equals that of its filter, the filter has all its
 //! names. The filter counts only this mount's changes, so after any other the two differ for good.
 
-use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
+use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 use dfs_common::{InodeId, ValidName};
 
 use super::Held;
+use super::name_filter::NameFilter;
 
 /// Directories with fewer names get no filter.
 const NAMES_MIN: usize = 2_048;
 
 /// With more filters, the oldest is dropped.
 const FILTERS_MAX: usize = 8;
-
-/// One MiB. With a million names, the leader is asked about 2 % of the new ones.
-const BITS: usize = 1 << 23;
-const BITS_PER_NAME: usize = 4;
-
-/// The names that a directory may have.
-#[derive(Debug)]
-pub(super) struct NameFilter {
-    directory: InodeId,
-    change: u64,
-    bits: Vec<u8>,
-}
-
-impl NameFilter {
-    fn of<'a>(directory: &Attributes, names: impl Iterator<Item = &'a ValidName>) -> Self {
-        let mut filter = Self {
-            directory: directory.inode,
-            change: directory.change,
-            bits: vec![0; BITS / 8],
-        };
-        names.for_each(|name| filter.add(name));
-        filter
-    }
-
-    fn add(&mut self, name: &ValidName) {
-        for bit in bits_of(name) {
-            self.bits[bit / 8] |= 1 << (bit % 8);
-        }
-    }
-
-    fn add_names_of(&mut self, op: &NamespaceOp) {
-        let directory = self.directory;
-        let names = op.names().filter(|(parent, _)| *parent == directory);
-        names.for_each(|(_, name)| self.add(name));
-    }
-
-    fn may_have(&self, name: &ValidName) -> bool {
-        bits_of(name)
-            .iter()
-            .all(|bit| self.bits[bit / 8] & (1 << (bit % 8)) != 0)
-    }
-}
-
-fn bits_of(name: &ValidName) -> [usize; BITS_PER_NAME] {
-    let hash = blake3::hash(name.as_bytes());
-    let (words, _) = hash.as_bytes().as_chunks();
-    std::array::from_fn(|at| u32::from_le_bytes(words[at]) as usize % BITS)
-}
 
 impl Held {
     /// Like [`Held::clear`], but keeps filters of large directories. The group must have accepted

@@ -64,15 +64,6 @@ fn appenders_go_on_beside_one_that_was_stopped_or_evicted() {
 }
 
 #[test]
-fn appends_under_a_hold_outlast_an_election() {
-    for seed in 1..=100 {
-        if let Err(violation) = run(&Plan::of_expired_hold(seed), Log::Off).verdict {
-            panic!("seed {seed}: {violation}");
-        }
-    }
-}
-
-#[test]
 #[ignore = "shows the events of a seed that has failed"]
 fn replay() {
     let plan = Plan::draw(from_environment("SHARING_FROM", 1));

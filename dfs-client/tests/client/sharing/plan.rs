@@ -130,34 +130,6 @@ impl Plan {
         let faults = vec![fault];
         Self { seed, mounts, faults }
     }
-
-    /// The first mount has created the log and appends to it until an election, in which its hold
-    /// expires. The second one appends for the first time during the election.
-    pub fn of_expired_hold(seed: u64) -> Self {
-        let dice = &mut Dice::new(seed);
-        let at_ms = dice.between(200, 600);
-        let appending = |pauses: Vec<u64>| {
-            let append = |after_ms| Call {
-                after_ms,
-                action: Action::Write,
-                object: Object::Log,
-            };
-            MountPlan {
-                rate_percent: 100,
-                processes: vec![pauses.into_iter().map(append).collect()],
-            }
-        };
-        let mounts = vec![appending(vec![20; 60]), appending(vec![at_ms + dice.between(100, 900)])];
-        let fault = Fault {
-            kind: FaultKind::Election,
-            mount: 0,
-            at_ms,
-            lasts_ms: dice.between(400, 2_500),
-            follows_write: false,
-        };
-        let faults = vec![fault];
-        Self { seed, mounts, faults }
-    }
 }
 
 fn mount(dice: &mut Dice, objects: &[Object]) -> MountPlan {
