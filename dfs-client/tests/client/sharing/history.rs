@@ -8,12 +8,6 @@ pub const NOTHING: u32 = 0;
 /// A mount has sent a write, and reported it, this long after it returned.
 const SENT_MS: u64 = 1_000;
 
-/// An append is sent this much later if another mount's data lies beyond the end of the file.
-const GARBAGE_MS: u64 = 2_000;
-
-/// A new leader accepts no change for this long if a mount does not answer it.
-const TAKEOVER_MS: u64 = 1_200;
-
 /// After a fault, a mount may wait this long for answers that were lost, and write without leases.
 const RECOVERED_MS: u64 = 5_000;
 
@@ -84,37 +78,13 @@ impl History {
 
     /// Whether a fault may have kept the call's own mount from the cluster.
     pub fn is_disturbed(&self, call: &Recorded) -> bool {
-        self.is_hit_within(call, SENT_MS) || call.action == Action::Write && self.is_hit_before_reported(call)
-    }
-
-    /// Whether the mount had a fault while others kept it from reporting this write.
-    fn is_hit_before_reported(&self, write: &Recorded) -> bool {
-        let may_leave_garbage = |other: &Recorded| {
-            other.mount != write.mount && other.began < write.ended && self.is_hit_within(other, SENT_MS)
-        };
-        let mut sent_ms = SENT_MS;
-        let is_faulty = self.faults.iter().any(|fault| fault.mount == write.mount);
-        if is_faulty && write.object == Object::Log && self.changes(Object::Log).any(may_leave_garbage) {
-            sent_ms += GARBAGE_MS;
-        }
-        for election in self.faults.iter().filter(|fault| fault.kind == FaultKind::Election) {
-            if election.at_ms <= write.ended.ms + sent_ms {
-                let over_ms = election.at_ms + election.lasts_ms + TAKEOVER_MS;
-                sent_ms += over_ms.saturating_sub(write.ended.ms.max(election.at_ms));
-            }
-        }
-        self.is_hit_within(write, sent_ms)
-    }
-
-    /// Whether the call's mount had a fault shortly before it, or up to `after_ms` after it.
-    fn is_hit_within(&self, call: &Recorded, after_ms: u64) -> bool {
         self.faults.iter().any(|fault| {
             let hits = match fault.kind {
                 FaultKind::Election => false,
                 FaultKind::Delay { most_ms } => fault.mount == call.mount && most_ms > 100,
                 _ => fault.mount == call.mount,
             };
-            hits && fault.at_ms <= call.ended.ms + after_ms
+            hits && fault.at_ms <= call.ended.ms + SENT_MS
                 && call.began.ms <= fault.at_ms + fault.lasts_ms + RECOVERED_MS
         })
     }
