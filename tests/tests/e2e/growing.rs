@@ -45,10 +45,9 @@ fn mount_of(cluster: &DevCluster) -> Pid {
     Pid::from_raw(cluster.pid("mount").cast_signed()).unwrap()
 }
 
-/// Counts files, since a search that a slow disk has delayed is repeated.
 fn lengths_found(cluster: &DevCluster) -> usize {
     shell(&format!(
-        "cat {}/log/meta-*.log | grep -o 'without a word is found inode=[0-9]*' | sort -u | wc -l || true",
+        "cat {}/log/meta-*.log | grep -c 'writer went without a word is found' || true",
         cluster.data.display()
     ))
     .trim()
@@ -90,22 +89,9 @@ open(ready, "w").close()
 time.sleep(600)
 "#;
 
-/// A mount reports the lengths while its hold has lapsed, as it does when the leader's disk stalls.
-/// Such a run must keep the data too, but it has not tested the search for all six lengths.
 #[test]
 fn what_was_synced_without_a_word_survives_its_mount() {
-    let mut found = Vec::new();
-    while found.last() != Some(&6) {
-        assert!(
-            found.len() < 3,
-            "the lengths of 6 open files should be found, but were {found:?}"
-        );
-        found.push(kill_mount_with_open_logs());
-    }
-}
-
-/// Checks the files afterwards. Returns the number of lengths that the group had to find.
-fn kill_mount_with_open_logs() -> usize {
+    // Another cluster on the same disk can make the hold lapse, and then lengths are reported.
     let cluster = DevCluster::up_alone();
     let pid = mount_of(&cluster);
     let ready = cluster.local().join("ready");
@@ -146,8 +132,7 @@ fn kill_mount_with_open_logs() -> usize {
     assert_eq!(fs::metadata(cluster.mount.join("cut")).unwrap().len(), 150_050);
     assert_eq!(fs::metadata(cluster.mount.join("closed")).unwrap().len(), 12_000);
     // The mount holds a truncated file again after the truncation, so that one counts too.
-    let found = lengths_found(&cluster);
-    assert!(found <= 6, "{found} lengths were found, more than files were open");
+    assert_eq!(lengths_found(&cluster), 6, "of those that were open");
     // They are ordinary files now.
     for size in sizes {
         let path = cluster.mount.join(format!("log-{size}"));
@@ -155,9 +140,8 @@ fn kill_mount_with_open_logs() -> usize {
         append(&mut file, 12..15, size);
         check(&path, 15, size);
     }
-    assert_eq!(lengths_found(&cluster), found);
+    assert_eq!(lengths_found(&cluster), 6);
     cluster.verify_replicas();
-    found
 }
 
 #[test]
