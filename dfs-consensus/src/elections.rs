@@ -13,6 +13,9 @@
 //! direction must not depose a leader that everybody else hears.) Servers with lower numbers go
 //! first, so that two candidates do not split the votes.
 //!
+//! On slow disks an election takes longer. So a server adds what a vote takes to reach a disk
+//! to the time that it gives each candidate.
+//!
 //! A server that has just started does not know which leader it acknowledged before. That leader
 //! may answer reads alone until its lease expires. Until then, this server neither votes, nor
 //! stands, nor lets others stand.
@@ -41,6 +44,15 @@ const QUICK_ATTEMPTS: u32 = 3;
 
 /// The pause doubles this often at most.
 const DOUBLINGS: u32 = 3;
+
+/// A voter and its candidate save the vote one after the other.
+const SAVES: u32 = 2;
+
+/// The usual pauses leave time for votes that are saved faster than this.
+const SAVING_SLOW: Duration = Duration::from_millis(STEP_MS);
+
+/// A server that takes longer to save a vote could not lead either.
+pub(super) const SAVING_MAX: Duration = Duration::from_secs(2);
 
 /// When this server stands for election, compared with the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +83,8 @@ pub(super) struct Elections {
     rest: Option<Instant>,
     /// Attempts since this server last heard a leader.
     attempts: u32,
+    /// How long a vote in this election takes to be saved. Zero unless that is slow.
+    saving: Duration,
 }
 
 impl Elections {
@@ -87,6 +101,7 @@ impl Elections {
             turn: Turn::ByRank,
             rest: None,
             attempts: 0,
+            saving: Duration::ZERO,
         }
     }
 
@@ -110,13 +125,26 @@ impl Elections {
         }
         if !self.is_dead {
             self.rest = None;
-            self.attempts = 0;
+            self.ended();
         }
     }
 
-    /// Records that this server leads.
-    pub(super) const fn leads(&mut self) {
+    /// Records that there is a leader.
+    pub(super) const fn ended(&mut self) {
         self.attempts = 0;
+        self.saving = Duration::ZERO;
+    }
+
+    /// Whether votes are slow, or may be since the first attempt has failed.
+    pub(super) const fn is_dragging(&self) -> bool {
+        self.attempts > 1 || !self.saving.is_zero()
+    }
+
+    /// Records how long a server takes to save a vote.
+    pub(super) fn vote_takes(&mut self, time: Duration) {
+        if time >= SAVING_SLOW {
+            self.saving = self.saving.max(time.min(SAVING_MAX));
+        }
     }
 
     /// Records that this server gave a candidate its vote.
@@ -181,12 +209,19 @@ impl Elections {
         if self.members.len() > 1 {
             due = due.max(self.forgets_at());
         }
-        self.rest.map_or(due, |rest| due.max(rest))
+        let is_under_way = self.leader.is_none() || self.attempts > 0;
+        let candidates = self.rank() as u32 + u32::from(is_under_way);
+        self.rest.map_or(due, |rest| due.max(rest)) + self.saving * SAVES * candidates
     }
 
     /// Records that this server has asked the others or stood, and schedules the next attempt.
     pub(super) fn tried(&mut self, chance: u64, now: Instant) {
         self.attempts += 1;
+        self.pause(chance, now);
+    }
+
+    /// Schedules the next attempt from now.
+    pub(super) fn pause(&mut self, chance: u64, now: Instant) {
         let factor = 1 << self.attempts.saturating_sub(QUICK_ATTEMPTS).min(DOUBLINGS);
         let pause_ms = STEP_MS + self.rank() * STEP_MS / 2 + chance % JITTER_MS;
         self.rest = Some(now + Duration::from_millis(pause_ms * factor));
@@ -298,6 +333,18 @@ mod tests {
         let alone = Elections::new(1, [1].into(), start);
         assert_eq!(alone.due(5), start);
         assert!(!alone.may_have_vouched(start));
+    }
+
+    #[test]
+    fn a_candidate_gets_more_time_while_votes_are_slow() {
+        let start = Instant::now();
+        let mut second = server(2, start);
+        second.vote_takes(Duration::from_millis(400));
+        assert_eq!(second.due(0), at(start, SILENCE_MS), "the first one need not wait");
+        second.voted(start);
+        assert_eq!(second.due(0), at(start, SILENCE_MS + STEP_MS + 1_600));
+        second.heard(1, 6, start);
+        assert_eq!(second.due(0), at(start, SILENCE_MS), "a silent leader does not");
     }
 
     #[test]

@@ -270,9 +270,14 @@ impl RaftConsensus {
         {
             return Err(Refusal::Leads(self.me).into());
         }
+        let asked = Instant::now();
         let answer = self.raft.vote(request).await;
         match &answer {
-            Ok(answer) if answer.vote_granted => self.elections.lock().voted(Instant::now()),
+            Ok(answer) if answer.vote_granted => {
+                let mut elections = self.elections.lock();
+                elections.vote_takes(asked.elapsed());
+                elections.voted(Instant::now());
+            }
             Ok(answer) if leader_id(&answer.vote) < candidate => self.confirmations.lock().vote_refused(candidate),
             _ => {}
         }

@@ -6,17 +6,18 @@ use std::time::{Duration, Instant};
 
 use dfs_common::{MetaId, Timestamp, codec};
 use dfs_net::BootInstant;
+use openraft::raft::VoteRequest;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::clocks::Clocks;
-use super::elections::Elections;
+use super::elections::{Elections, SAVING_MAX};
 use super::engine::Leadership;
 use super::joining::Joining;
 use super::log::Log;
-use super::network::{ASK_DEADLINE, KIND_MAY_I_STAND, Transport};
-use super::types::Raft;
+use super::network::{ASK_DEADLINE, KIND_MAY_I_STAND, KIND_VOTE, Transport};
+use super::types::{Raft, Vote};
 
 /// Interval between checks whether it is time to stand.
 const TICK: Duration = Duration::from_millis(10);
@@ -86,11 +87,11 @@ impl Standing {
                     return;
                 }
                 if metrics.state == openraft::ServerState::Leader {
-                    self.elections.lock().leads();
+                    self.elections.lock().ended();
                     continue;
                 }
             }
-            if Instant::now() < self.elections.lock().due(chance) {
+            if !self.is_due(chance) {
                 continue;
             }
             let heard = self.elections.lock().last_heard();
@@ -103,10 +104,16 @@ impl Standing {
             };
             if pause_ms > 0 {
                 tokio::time::sleep(Duration::from_millis(u64::from(pause_ms.min(PAUSE_MAX_MS)))).await;
-                // By now somebody may lead, or may have got this server's vote.
-                if self.elections.lock().last_heard() != heard {
-                    continue;
-                }
+            }
+            // By now somebody may lead, or may have got this server's vote.
+            let is_overtaken = || self.elections.lock().last_heard() != heard;
+            let is_dragging = self.elections.lock().is_dragging();
+            if is_dragging && !is_overtaken() && self.has_history().await {
+                self.canvass().await;
+                self.elections.lock().pause(chance, Instant::now());
+            }
+            if is_overtaken() {
+                continue;
             }
             // This check comes last, so that nothing is committed between the others' answers and
             // the candidacy.
@@ -120,6 +127,37 @@ impl Standing {
             if self.raft.trigger().elect().await.is_err() {
                 return;
             }
+        }
+    }
+
+    fn is_due(&self, chance: u64) -> bool {
+        let time_to_vote = self.log.time_to_vote();
+        let mut elections = self.elections.lock();
+        elections.vote_takes(time_to_vote);
+        Instant::now() >= elections.due(chance)
+    }
+
+    /// Asks for the votes of the next term ahead of the engine, which does not count a vote that
+    /// takes longer than its election timeout. A server that has saved its vote repeats it at once.
+    /// The answers decide nothing.
+    async fn canvass(&self) {
+        let term = self.log.vote().map_or(0, |vote| vote.leader_id.term);
+        let request = VoteRequest::new(Vote::new(term + 1, self.me.0), self.log.state().1);
+        let Ok(body) = codec::encode(&request) else { return };
+        let began = Instant::now();
+        let mut asked = JoinSet::new();
+        for &member in self.members.iter().filter(|&&member| member != self.me) {
+            let (transport, body) = (Arc::clone(&self.transport), body.clone());
+            asked.spawn(async move { transport.send(member, KIND_VOTE, body, SAVING_MAX).await });
+        }
+        let mut missing = self.members.len() / 2;
+        while missing > 0
+            && let Some(answer) = asked.join_next().await
+        {
+            missing -= usize::from(matches!(answer, Ok(Ok(_))));
+        }
+        if missing == 0 {
+            self.elections.lock().vote_takes(began.elapsed());
         }
     }
 

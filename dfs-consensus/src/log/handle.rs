@@ -50,6 +50,12 @@ impl Log {
         unsynced_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
+    /// How long it would take to save a vote, which is synced twice. One slow write says nothing.
+    pub(crate) fn time_to_vote(&self) -> Duration {
+        let (earlier, last) = self.shared.table.lock().last_writes;
+        earlier.min(last) * 2
+    }
+
     /// Waits until `id` and all entries before it are on this server's disk.
     ///
     /// # Errors

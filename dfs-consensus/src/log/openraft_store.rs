@@ -94,6 +94,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+        // Only its mark as committed is new, which is never read back.
+        if self.log.vote().is_some_and(|saved| saved.leader_id == vote.leader_id) {
+            return Ok(());
+        }
         let (log, vote) = (self.log.clone(), *vote);
         blocking(move || log.save_vote(vote))
             .await

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use dfs_common::Cause;
 use parking_lot::Mutex;
@@ -58,12 +58,18 @@ pub(super) struct Table {
     pub(super) poisoned: Option<Cause>,
     /// Since when entries have been waiting while the disk has written nothing.
     pub(super) unsynced_since: Option<Instant>,
+    /// How long the last two writes of entries took, with their syncs.
+    pub(super) last_writes: (Duration, Duration),
 }
 
 impl Table {
     pub(super) fn note_progress(&mut self) {
         let has_unsynced = self.slots.back().is_some_and(|slot| slot.location.is_none());
         self.unsynced_since = has_unsynced.then(Instant::now);
+    }
+
+    pub(super) const fn note_write(&mut self, took: Duration) {
+        self.last_writes = (self.last_writes.1, took);
     }
 
     pub(super) fn first_index(&self) -> u64 {

@@ -334,6 +334,7 @@ impl Writer {
         current.end = end;
         self.room.note_logged(buffer.bytes.len() as u64);
         self.synced_next = self.next_index;
+        self.shared.table.lock().note_write(took);
         self.shared.written(&buffer.written);
         buffer.bytes.clear();
         buffer.written.clear();

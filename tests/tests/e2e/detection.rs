@@ -193,6 +193,34 @@ fn a_disk_a_hundred_times_slower_than_its_peers_leaves_and_health_says_why() {
     assert!(said.contains("the disk was slow to sync the store"), "{said}");
 }
 
+/// A vote takes two syncs, and the Raft engine does not count one that takes 0.2 s.
+#[test]
+fn a_leader_is_elected_although_every_sync_takes_a_quarter_of_a_second() {
+    let mut cluster = HostCluster::in_memory(1);
+    let mount = cluster.mount_points().remove(0);
+    let leader = cluster.leader();
+    let others = ["meta-1", "meta-2", "meta-3"]
+        .into_iter()
+        .filter(|name| *name != leader);
+    let pids = others.map(|name| cluster.servers[cluster.index(name)].pid().unwrap());
+    let _slow: Vec<_> = pids.map(|pid| SlowDisk::of(pid, Duration::from_millis(250))).collect();
+    let make_durably = |name: &str| {
+        let start = Instant::now();
+        fs::create_dir(mount.join(name)).unwrap();
+        fs::File::open(&mount).unwrap().sync_all().unwrap();
+        start.elapsed()
+    };
+    let mut tries = 0..;
+    wait_for("slow syncs", Duration::from_secs(10), || {
+        make_durably(&format!("before-{:?}", tries.next())) >= Duration::from_millis(250)
+    });
+    make_durably("again");
+    cluster.kill(cluster.index(&leader));
+    let took = make_durably("after");
+    println!("the first change took {took:?}");
+    assert!(took < Duration::from_secs(15), "{took:?}");
+}
+
 /// To others that watch a process over TCP, such a firewall looks like the death of the process.
 #[test]
 fn a_firewall_that_rejects_tcp_makes_nobody_dead() {
