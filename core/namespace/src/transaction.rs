@@ -86,13 +86,22 @@ pub(crate) fn probe<R: Rows + ?Sized>(
     name: &ValidName,
 ) -> Result<(Option<Found>, Option<Slot>), StoreError> {
     let first = Slot::of_hash(&hasher.hash(directory, name.as_bytes()));
-    let end = Slot(first.0 + PROBES);
     // The name is nearly always in its first slot, and one read costs less than a scan.
     if let Some(entry) = store::get::<DentryRow, _>(rows, &keys::dentry(directory, first))?
         && entry.name == *name
     {
         return Ok((Some(Found { slot: first, entry }), None));
     }
+    search(rows, (directory, first), name)
+}
+
+/// Like [`probe`], for a name that probably does not exist. `first` is the slot of its hash.
+fn search<R: Rows + ?Sized>(
+    rows: &R,
+    (directory, first): (InodeId, Slot),
+    name: &ValidName,
+) -> Result<(Option<Found>, Option<Slot>), StoreError> {
+    let end = Slot(first.0 + PROBES);
     // The whole window must be searched, since removing a name leaves no mark in its slot.
     let window = rows.scan(
         &keys::dentry(directory, first),
@@ -121,12 +130,14 @@ pub(crate) fn forget_orphan<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: 
 }
 
 pub(crate) fn forget_inode<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: InodeId) -> Result<(), StoreError> {
-    let (from, to) = keys::xattrs(inode);
-    // The limit on the size of an inode's attributes also bounds their number.
-    for (key, _) in rows.scan(&from, &to, usize::MAX)? {
-        rows.delete(key);
-    }
     let row = InodeRow::get(rows, inode)?;
+    if row.as_ref().is_none_or(|row| row.xattr_bytes > 0) {
+        let (from, to) = keys::xattrs(inode);
+        // The limit on the size of an inode's attributes also bounds their number.
+        for (key, _) in rows.scan(&from, &to, usize::MAX)? {
+            rows.delete(key);
+        }
+    }
     // The list of a directory stays, since what has moved out of it may have inherited the list.
     if row.is_some_and(|row| row.guard == Some(inode) && !row.is_directory()) {
         rows.delete(keys::access(inode));
@@ -276,7 +287,8 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
 
     /// A free slot for a new name, or `EEXIST`.
     pub(crate) fn vacancy(&self, directory: InodeId, name: &ValidName) -> OpResult<Slot> {
-        match probe(self.rows, self.hasher, directory, name)? {
+        let first = Slot::of_hash(&self.hasher.hash(directory, name.as_bytes()));
+        match search(self.rows, (directory, first), name)? {
             (Some(_), _) => Err(ErrorCode::Exists.into()),
             (None, Some(slot)) => Ok(slot),
             (None, None) => Err(Refusal::SameHash(directory).into()),
