@@ -44,6 +44,8 @@ pub(crate) struct Directories {
     open: Mutex<HashMap<u64, Open>>,
     /// The attributes last returned to the kernel.
     seen: Mutex<HashMap<InodeId, Attributes>>,
+    /// The last long listing with attributes, and until when the kernel needs none of them again.
+    listed: Mutex<Option<(InodeId, Instant)>>,
 }
 
 #[derive(Debug)]
@@ -264,6 +266,12 @@ impl Directories {
     ) -> Result<Listing<DirectoryEntry>> {
         let after = cookie_of(offset);
         let pages = self.pages(client, inode, handle, offset);
+        // Attributes in a listing make the kernel forget that a file has no access control list. If
+        // it gets none at the start, it asks only for names.
+        if offset == 0 && self.is_listed(inode) {
+            let entries = Arc::default();
+            return Ok(Listing { entries, next: 0 });
+        }
         if let Some(listing) = pages.entries.as_ref().and_then(|page| page.read_on(after)) {
             return Ok(listing);
         }
@@ -284,6 +292,19 @@ impl Directories {
         let entries = Arc::clone(&page.entries);
         self.update(handle, |pages| pages.entries = Some(page));
         Ok(Listing { entries, next: 0 })
+    }
+
+    /// The kernel has asked for more entries with attributes, and keeps them for this long.
+    pub(crate) fn note_listed(&self, inode: InodeId, keeps: Duration) {
+        if !self.is_listed(inode) {
+            // The next listing takes them in the same order, and is faster than this one.
+            *self.listed.lock() = Some((inode, Instant::now() + keeps * 7 / 8));
+        }
+    }
+
+    fn is_listed(&self, inode: InodeId) -> bool {
+        let listed = *self.listed.lock();
+        listed.is_some_and(|(listed, until)| listed == inode && Instant::now() < until)
     }
 
     /// What this handle has read. A read from the beginning starts anew, as rewinddir(3) promises.

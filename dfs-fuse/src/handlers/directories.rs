@@ -85,6 +85,7 @@ impl Handlers {
                     let _ = reply.add(attr.ino, *offset, name, &Duration::ZERO, &attr, GENERATION);
                 }
                 let mut showing = answers.client.showing();
+                let mut longest = Duration::ZERO;
                 for entry in listing.entries() {
                     let (name, attributes) = (&entry.name, &entry.attributes);
                     answers.client.shows(attributes);
@@ -95,6 +96,7 @@ impl Handlers {
                     } else {
                         may_keep(&answers.client, &mut showing, Some((inode, name)), attributes)
                     };
+                    longest = longest.max(ttl);
                     if reply.add(
                         INodeNo(attributes.inode.get()),
                         entry.cookie,
@@ -105,6 +107,9 @@ impl Handlers {
                     ) {
                         break;
                     }
+                }
+                if offset > 0 && !longest.is_zero() {
+                    answers.directories.note_listed(inode, longest);
                 }
                 reply.ok();
             }
