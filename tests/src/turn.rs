@@ -11,19 +11,27 @@ const SIDE_BY_SIDE: u32 = 2;
 static TURNS: Mutex<Turns> = Mutex::new(Turns {
     running: 0,
     drawn: 0,
-    called: 0,
+    waiting: Vec::new(),
 });
 static CHANGED: Condvar = Condvar::new();
 
-/// Turns are first come, first served, so that a test that must run alone does not wait for ever.
+/// Turns are first come, first served, except that no room beside a running cluster stays unused.
+/// A test that must run alone gets its turn at the latest when all threads of the program wait.
 #[derive(Debug)]
 struct Turns {
     /// Total weight of the running clusters.
     running: u32,
     /// Tickets given out.
     drawn: u64,
-    /// Tickets whose holders have had their turn.
-    called: u64,
+    /// Tickets that have not had their turn, in order, with their weights.
+    waiting: Vec<(u64, u32)>,
+}
+
+impl Turns {
+    fn next(&self) -> Option<u64> {
+        let fits = |(_, weight): &&(u64, u32)| self.running + weight <= SIDE_BY_SIDE;
+        self.waiting.iter().find(fits).map(|(number, _)| *number)
+    }
 }
 
 /// Held while a cluster exists.
@@ -49,12 +57,11 @@ impl Turn {
         let mut turns = TURNS.lock().unwrap_or_else(PoisonError::into_inner);
         let number = turns.drawn;
         turns.drawn += 1;
+        turns.waiting.push((number, weight));
         let mut turns = CHANGED
-            .wait_while(turns, |turns| {
-                turns.called != number || turns.running + weight > SIDE_BY_SIDE
-            })
+            .wait_while(turns, |turns| turns.next() != Some(number))
             .unwrap_or_else(PoisonError::into_inner);
-        turns.called += 1;
+        turns.waiting.retain(|(waiting, _)| *waiting != number);
         turns.running += weight;
         CHANGED.notify_all();
         Self { weight }
