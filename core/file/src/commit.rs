@@ -19,7 +19,7 @@ impl FileCore {
         let known = self.growing.filter(|growing| growing.hold == hold);
         match reason {
             CommitReason::Last => None,
-            CommitReason::Passing => known,
+            CommitReason::Due | CommitReason::Passing => known,
             // The first fsync of a file is usually the last one as well.
             CommitReason::Synced if !std::mem::replace(&mut self.synced_before, true) => known,
             CommitReason::Synced => known.or(Some(GrowingFile {

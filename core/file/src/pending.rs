@@ -19,7 +19,9 @@ pub struct PendingCommit {
 pub enum CommitReason {
     /// An fsync, which may be the first of many.
     Synced,
-    /// Anything that does not change whether the file is growing.
+    /// The pending commit is old or large. It is sent in the background.
+    Due,
+    /// Anything else that does not change whether the file is growing.
     Passing,
     /// No more writes are expected for now.
     Last,

@@ -326,6 +326,16 @@ impl NamespaceCache {
         }
     }
 
+    /// Updates the cache after the leader has refused a change. The reason may be another change by
+    /// this mount whose answer has not arrived yet, and the caller now knows of that one.
+    pub fn refused(&mut self, op: &NamespaceOp) {
+        for (parent, name) in op.names() {
+            self.names.pop(&(parent, name.clone()));
+            self.listings.forget(parent);
+            self.own.note(parent);
+        }
+    }
+
     fn drop_attributes(&mut self, inode: InodeId) {
         if let Some(known) = self.known.peek_mut(&inode) {
             known.attributes = None;

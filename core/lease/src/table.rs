@@ -15,7 +15,7 @@ use std::num::NonZeroUsize;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{
-    Grant, GrantNumber, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteRecall,
+    Grant, GrantNumber, GrantOrder, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteRecall,
 };
 use dfs_common::wire::meta::SESSION_LEASE_MS;
 use dfs_common::{InodeId, SessionId};
@@ -85,6 +85,8 @@ struct Holder {
     open: VecDeque<Recall>,
     /// Whether it kept the write leases of the run before.
     kept: bool,
+    /// The last write lease that it had got when it asked to keep them.
+    last_grant: GrantOrder,
     /// The last run that ended because the session was silent, and until when it may still have
     /// writes on their way.
     silent: Option<(u64, u64)>,
@@ -148,6 +150,15 @@ pub enum Access {
     Change,
     /// It gets the write leases on them, under the conditions of a change.
     Write,
+    /// The leader records the length of a file that was left growing. That is a change, except that
+    /// a write lease stays: its holder cannot write back before the length is known.
+    Measure,
+}
+
+impl Access {
+    fn waits_for(self, writer: &Writer, by: SessionId) -> bool {
+        writer.session != by && self != Self::Measure
+    }
 }
 
 /// An access that has begun. Pass it to [`LeaseTable::end`].
@@ -280,6 +291,7 @@ impl LeaseTable {
             recalls: 0,
             open: VecDeque::new(),
             kept: false,
+            last_grant: GrantOrder::default(),
             silent: None,
         });
         if question.run.term != self.term || question.run.number != holder.wanted_run() {
@@ -520,7 +532,7 @@ impl LeaseTable {
         if any {
             self.shared.put(inode, now_ms + SHARED_MS);
         }
-        if let Some(writer) = leased.writer.as_mut().filter(|writer| writer.session != by) {
+        if let Some(writer) = leased.writer.as_mut().filter(|writer| access.waits_for(writer, by)) {
             any = true;
             if writer.recall.is_due(now_ms)
                 && let Some(holder) = self.sessions.get_mut(&writer.session)
@@ -562,7 +574,8 @@ impl LeaseTable {
             let Some(leased) = self.inodes.get_mut(&inode) else {
                 continue;
             };
-            if let Some(writer) = leased.writer.as_mut().filter(|writer| writer.session != claim.by)
+            let is_in_way = |writer: &Writer| claim.access.waits_for(writer, claim.by);
+            if let Some(writer) = leased.writer.as_mut().filter(|writer| is_in_way(writer))
                 && writer.since_ms.is_some_and(|since_ms| now_ms >= since_ms + OVERDUE_MS)
             {
                 writer.since_ms = Some(now_ms);
@@ -571,7 +584,10 @@ impl LeaseTable {
             let leases = leased.leases.iter().filter(|_| claim.access != Access::Read);
             let leases = leases.filter(|_| !planted::is(Bug::RecallUnwaited));
             let leases = leases.map(|lease| (lease.session, lease.run));
-            let writer = leased.writer.map(|writer| (writer.session, writer.run));
+            let writer = leased
+                .writer
+                .filter(is_in_way)
+                .map(|writer| (writer.session, writer.run));
             let writer = writer.filter(|_| claim.access != Access::Write || !planted::is(Bug::TwoWriters));
             for (session, run) in leases.chain(writer).filter(|&(session, _)| session != claim.by) {
                 let Some(holder) = self.sessions.get(&session).filter(|holder| holder.run == run) else {
@@ -637,10 +653,10 @@ impl LeaseTable {
     }
 
     /// The session has ended, after it stopped relying on its leases.
-    pub fn ended(&mut self, session: SessionId) {
+    pub fn ended(&mut self, now_ms: u64, session: SessionId) {
+        self.leave_unfenced(now_ms, session);
         self.sessions.remove(&session);
         self.unheard.remove(&session);
-        self.lapsed.remove(&session);
         self.forgotten += 1;
     }
 }
@@ -668,7 +684,7 @@ impl Leased {
     const fn claims(&mut self, access: Access) -> &mut u32 {
         match access {
             Access::Read => &mut self.reads,
-            Access::Change => &mut self.changes,
+            Access::Change | Access::Measure => &mut self.changes,
             Access::Write => &mut self.write_requests,
         }
     }

@@ -4,7 +4,7 @@
 use std::iter;
 
 use dfs_common::wire::lease::{
-    Grant, GrantNumber, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteLeaseRequest,
+    Grant, GrantNumber, GrantOrder, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteLeaseRequest,
 };
 use dfs_common::wire::meta::LEADER_CONFIRMED_MS;
 use dfs_common::wire::namespace::{
@@ -236,6 +236,7 @@ impl World {
             done,
             wait_ms: 0,
             writing: mount.joins.clone().unwrap_or_default(),
+            last_grant: mount.writes.last_grant(),
         };
         self.steps.push((at, Step::Question(question, self.now_ms)));
     }
@@ -347,7 +348,9 @@ impl World {
                 match mount.cache.recall(&recalls) {
                     RunHeard::Same => {
                         if let Some(joins) = mount.joins.take() {
-                            mount.writes.resume(if recalls.kept { &joins } else { &[] });
+                            mount
+                                .writes
+                                .resume(recalls.run.term, if recalls.kept { &joins } else { &[] });
                         }
                         mount.leased_until_ms = mount.leased_until_ms.max(sent_ms + LEASE_MS);
                     }
@@ -420,7 +423,10 @@ impl World {
                 mount.turns.retain(|turn| !request.wanted.contains(turn));
                 if let Some(grant) = grant.filter(|_| mount.cache.position().0 == request.run && mount.joins.is_none())
                 {
-                    mount.writes.granted(grant, request.wanted.iter().copied());
+                    let (term, number) = (request.run.term, grant);
+                    mount
+                        .writes
+                        .granted(GrantOrder { term, number }, request.wanted.iter().copied());
                     request.wanted.iter().for_each(|&inode| mount.writes.open(inode, grant));
                 }
                 None
@@ -612,6 +618,7 @@ fn join(table: &mut LeaseTable, mount: usize, now_ms: u64, inodes: &[InodeId]) -
         done: 0,
         wait_ms: 0,
         writing: vec![],
+        last_grant: GrantOrder::default(),
     };
     assert!(!table.hear(&question));
     question.run = table.answer(now_ms, question.session).run;
@@ -723,7 +730,7 @@ fn what_an_ended_session_was_told_is_void_in_the_next_one() {
     let old = join(&mut table, 0, 5_000, &[]);
     let mark = table.reading();
     let grant = table.grant(5_000, old.session, mark, FILES).unwrap();
-    table.ended(old.session);
+    table.ended(5_000, old.session);
     let new = join(&mut table, 1, 5_000, &[]);
     let mut cache = NamespaceCache::default();
     cache.recall(&table.answer(5_000, new.session));
@@ -837,6 +844,7 @@ fn a_new_leader_lets_a_mount_keep_the_files_that_it_has_written_to() {
         done: 0,
         wait_ms: 0,
         writing: vec![FILES[0]],
+        last_grant: GrantOrder::default(),
     };
     assert!(!table.hear(&question));
     question.run = table.answer(1_010, question.session).run;
@@ -844,6 +852,47 @@ fn a_new_leader_lets_a_mount_keep_the_files_that_it_has_written_to() {
     assert!(table.answer(1_010, question.session).kept);
     assert!(table.wait(1_010, &read).recalls, "now it is asked for");
     assert_eq!(table.answer(1_010, question.session).write_leases[0].grant, KEPT);
+}
+
+const fn seventh_of(term: u64) -> GrantOrder {
+    let number = GrantNumber(7);
+    GrantOrder { term, number }
+}
+
+/// A mount asks a new leader to let it keep its write lease on the first file.
+fn ask_to_keep(table: &mut LeaseTable, mount: usize, last_grant: GrantOrder) {
+    let mut question = RecallQuestion {
+        session: session(mount),
+        run: LeaseRun::default(),
+        done: 0,
+        wait_ms: 0,
+        writing: vec![FILES[0]],
+        last_grant,
+    };
+    assert!(!table.hear(&question));
+    question.run = table.answer(1_000, question.session).run;
+    assert!(table.hear(&question));
+}
+
+#[test]
+fn of_two_mounts_that_name_one_file_the_later_writer_keeps_it() {
+    for order in [[0, 1], [1, 0]] {
+        let mut table = LeaseTable::new(3, 1_000, [session(0), session(1)]);
+        for mount in order {
+            ask_to_keep(&mut table, mount, seventh_of(1 + mount as u64));
+        }
+        assert_eq!(table.written_by_others(session(0), [FILES[0]]), [FILES[0]], "{order:?}");
+        assert_eq!(table.written_by_others(session(1), [FILES[0]]), [], "{order:?}");
+    }
+}
+
+#[test]
+fn a_length_is_recorded_without_waiting_for_the_writer() {
+    let mut table = LeaseTable::new(2, 1_000, [session(0)]);
+    ask_to_keep(&mut table, 0, seventh_of(1));
+    let claim = table.begin(1_000, SessionId::SYSTEM, Access::Measure, [FILES[0]]);
+    assert_eq!(table.wait(1_000, &claim), Wait::default());
+    assert!(!table.has_recalls(session(0)));
 }
 
 #[test]
@@ -871,7 +920,7 @@ fn what_another_mount_uses_is_shared_for_a_while() {
 fn a_late_question_of_an_ended_session_does_no_harm() {
     let mut table = LeaseTable::new(1, 0, []);
     let late = join(&mut table, 1, 5_000, &FILES);
-    table.ended(late.session);
+    table.ended(5_000, late.session);
     assert!(table.hear(&late), "it begins anew, without its leases");
     let _ = table.answer(5_000, late.session);
     let change = table.begin(5_000, session(0), Access::Change, [FILES[0]]);
@@ -884,7 +933,7 @@ fn a_late_question_of_an_ended_session_does_no_harm() {
 #[test]
 fn a_lease_that_is_returned_while_a_run_begins_does_not_go_on() {
     let mut leases = WriteLeases::default();
-    leases.granted(GrantNumber(7), FILES);
+    leases.granted(seventh_of(1), FILES);
     for file in FILES {
         leases.open(file, GrantNumber(7));
     }
@@ -892,12 +941,12 @@ fn a_lease_that_is_returned_while_a_run_begins_does_not_go_on() {
     assert!(!leases.may_write(FILES[0]) && leases.covers(FILES[0]));
     // For the leader it already belongs to the next run, and is recalled there.
     assert!(leases.start_return(FILES[0], KEPT), "writes are buffered");
-    leases.resume(&FILES);
+    leases.resume(2, &FILES);
     assert!(!leases.may_write(FILES[0]), "it is still on its way");
     assert!(leases.may_write(FILES[1]));
     leases.pause();
     leases.returned(FILES[0], KEPT);
-    leases.resume(&FILES);
+    leases.resume(2, &FILES);
     assert!(!leases.covers(FILES[0]) && leases.may_write(FILES[1]));
 }
 
@@ -914,4 +963,16 @@ fn a_former_leader_is_ignored_until_the_cache_is_cleared() {
     assert_eq!(cache.recall(&recalls(2)), RunHeard::Same);
     cache.clear();
     assert_eq!(cache.recall(&recalls(1)), RunHeard::Next);
+}
+
+#[test]
+fn only_a_writer_that_ends_in_silence_is_fenced() {
+    for (ended_ms, is_fenced) in [(5_100, false), (5_000 + LEASE_OVER_MS, true)] {
+        let mut table = LeaseTable::new(1, 0, []);
+        let [gone, next] = [0, 1].map(|mount| join(&mut table, mount, 5_000, &[]));
+        let _ = lease_to_write(&mut table, 5_000, &gone, FILES[0]);
+        table.ended(ended_ms, gone.session);
+        assert_eq!(lease_to_write(&mut table, ended_ms, &next, FILES[0]).1, is_fenced);
+        assert!(!lease_to_write(&mut table, ended_ms, &next, FILES[1]).1);
+    }
 }

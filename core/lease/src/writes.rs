@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dfs_common::InodeId;
-use dfs_common::wire::lease::GrantNumber;
+use dfs_common::wire::lease::{GrantNumber, GrantOrder};
 
 use crate::grant::KEPT;
 
@@ -31,9 +31,16 @@ enum Stage {
 #[derive(Debug, Default)]
 pub struct WriteLeases {
     files: BTreeMap<InodeId, (GrantNumber, Stage)>,
+    last_grant: GrantOrder,
 }
 
 impl WriteLeases {
+    /// The last time that a leader granted a lease, or let this mount keep one.
+    #[must_use]
+    pub const fn last_grant(&self) -> GrantOrder {
+        self.last_grant
+    }
+
     /// Whether writes to this file may be buffered.
     #[must_use]
     pub fn may_write(&self, inode: InodeId) -> bool {
@@ -60,8 +67,9 @@ impl WriteLeases {
     }
 
     /// The leader has granted these.
-    pub fn granted(&mut self, grant: GrantNumber, inodes: impl IntoIterator<Item = InodeId>) {
-        let lease = (grant, Stage::New);
+    pub fn granted(&mut self, grant: GrantOrder, inodes: impl IntoIterator<Item = InodeId>) {
+        self.last_grant = self.last_grant.max(grant);
+        let lease = (grant.number, Stage::New);
         self.files.extend(inodes.into_iter().map(|inode| (inode, lease)));
     }
 
@@ -74,6 +82,11 @@ impl WriteLeases {
     /// The mount knows where the file ends.
     pub fn open(&mut self, inode: InodeId, grant: GrantNumber) {
         self.proceed(inode, grant, Stage::Open);
+    }
+
+    /// Writes were buffered under a hold that has expired. A recall has to wait for them.
+    pub fn doubt(&mut self, inode: InodeId, grant: GrantNumber) {
+        self.proceed(inode, grant, Stage::Expired);
     }
 
     fn proceed(&mut self, inode: InodeId, grant: GrantNumber, to: Stage) {
@@ -136,9 +149,12 @@ impl WriteLeases {
         }
     }
 
-    /// The next run has begun with these leases, except those that were returned or are being
-    /// returned since [`WriteLeases::pause`]. All others are over.
-    pub fn resume(&mut self, kept: &[InodeId]) {
+    /// The next run has begun in this term with these leases, except those that were returned or
+    /// are being returned since [`WriteLeases::pause`]. All others are over.
+    pub fn resume(&mut self, term: u64, kept: &[InodeId]) {
+        if !kept.is_empty() {
+            self.last_grant = self.last_grant.max(GrantOrder { term, number: KEPT });
+        }
         self.files.retain(|inode, _| kept.contains(inode));
         for (_, stage) in self.files.values_mut() {
             if *stage == Stage::Paused {

@@ -213,7 +213,15 @@ impl Mount {
         let began_ms = self.now_ms();
         // A promised length must not overwrite what others did after the hold was lost.
         let within = sent.was.or(sent.next).map(|growing| growing.hold);
-        let outcome = self.session.change_within(within, caller, op, deadline).await;
+        let outcome = match reason {
+            // Nobody gains from an early answer, and a refused commit can be made again.
+            CommitReason::Synced | CommitReason::Due => {
+                self.session.change_and_report(within, caller, op, deadline).await
+            }
+            CommitReason::Passing | CommitReason::Last => {
+                self.session.change_within(within, caller, op, deadline).await
+            }
+        };
         let mut inner = file.inner.lock();
         match outcome {
             Ok(change) => {
@@ -265,7 +273,7 @@ impl Mount {
     pub(super) fn commit_soon(self: &Arc<Self>, file: &Arc<FileState>) {
         let (mount, file) = (Arc::clone(self), Arc::clone(file));
         tokio::spawn(async move {
-            let outcome = mount.commit(&file, CommitReason::Passing, None, mount.deadline()).await;
+            let outcome = mount.commit(&file, CommitReason::Due, None, mount.deadline()).await;
             if let Err(error) = outcome {
                 tracing::debug!(inode = file.inode.0, "a background commit failed: {error}");
             }
@@ -325,8 +333,8 @@ impl Buffers for Mount {
         open.iter().any(|file| file.inner.lock().growing.is_some())
     }
 
-    async fn lease_held(self: &Arc<Self>) {
-        self.lease_held_files().await;
+    async fn lease_held(self: &Arc<Self>, written: &[InodeId]) {
+        self.lease_held_files(written).await;
     }
 
     async fn drop_pages(&self, inodes: &[InodeId]) {

@@ -111,7 +111,7 @@ impl Mount {
                     first_write: inner.dirty.last_write() + 1,
                 });
             }
-            self.session.open_to_write(&[file.inode], grant.number);
+            self.session.open_to_write(file.inode, grant.number);
         }
         Ok(Cover::Granted { _turn: turn })
     }
@@ -309,9 +309,9 @@ impl Mount {
     }
 
     /// See [`Buffers::lease_held`](crate::meta::Buffers::lease_held).
-    pub(super) async fn lease_held_files(self: &Arc<Self>) {
-        let mut files = self.busy_files();
-        files.retain(|file| self.session.is_holding(file.inode) && !self.session.may_write(file.inode));
+    pub(super) async fn lease_held_files(self: &Arc<Self>, written: &[InodeId]) {
+        let mut files: Vec<_> = written.iter().filter_map(|&inode| self.open_file(inode)).collect();
+        files.retain(|file| !file.inner.lock().is_quiet() && !self.session.may_write(file.inode));
         for files in files.chunks(WRITE_LEASES_TOGETHER) {
             let deadline = Instant::now() + LEASE_HELD;
             let (mut turns, mut inodes) = (Vec::new(), Vec::new());
@@ -326,11 +326,7 @@ impl Mount {
                 continue;
             }
             match self.session.lease_to_write(&inodes, Instant::now() + LEASE_HELD).await {
-                Ok(Some(grant)) => {
-                    // What is no longer held is checked before it is sent.
-                    inodes.retain(|&inode| self.session.is_holding(inode));
-                    self.session.open_to_write(&inodes, grant.number);
-                }
+                Ok(Some(grant)) => self.session.replace_hold(&inodes, grant.number),
                 Ok(None) => {}
                 Err(error) => tracing::info!("other mounts may not see the last writes for a moment: {error}"),
             }

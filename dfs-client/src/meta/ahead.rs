@@ -19,6 +19,7 @@ mod reporting;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
 use dfs_common::wire::hold::HeldDirectory;
@@ -26,7 +27,7 @@ use dfs_common::wire::meta::{HOLD_LEASE_MS, Reservation};
 use dfs_common::wire::namespace::{
     Attributes, Caller, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
-use dfs_common::{Error, HoldEpoch, InodeId, Result, SessionId, ValidName};
+use dfs_common::{Error, Hold, HoldEpoch, InodeId, Result, SessionId, ValidName};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -73,6 +74,18 @@ struct Entry {
     foreseen: Foreseen,
     session: SessionId,
     hold: HoldEpoch,
+    /// See [`Terms::hold_lost`].
+    hold_lost: Weak<OnceLock<Error>>,
+}
+
+/// What a caller demands of a change.
+#[derive(Debug, Default)]
+pub(super) struct Terms {
+    /// It is made only while this hold lasts.
+    pub(super) within: Option<Hold>,
+    /// Gets the error if the hold ends before the change is reported. The caller has then shown the
+    /// outcome to nobody, so nothing is lost.
+    pub(super) hold_lost: Weak<OnceLock<Error>>,
 }
 
 #[derive(Debug, Default)]

@@ -17,9 +17,9 @@ pub(crate) trait Buffers: Send + Sync + 'static {
     /// Whether files are open whose length the group does not know.
     fn has_growing(&self) -> bool;
 
-    /// Gets the write leases on the files that this mount holds and has written to, before it gives
-    /// up the hold. Otherwise others would read them without the writes that are still buffered.
-    fn lease_held(self: &Arc<Self>) -> impl Future<Output = ()> + Send;
+    /// Gets the write leases on files that this mount has written to under its hold, before it
+    /// gives that up. Otherwise others would read them without the writes that are still buffered.
+    fn lease_held(self: &Arc<Self>, written: &[InodeId]) -> impl Future<Output = ()> + Send;
 
     /// Another mount is about to change these inodes. Has the kernel drop the pages of those that
     /// are open.

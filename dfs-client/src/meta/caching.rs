@@ -151,9 +151,10 @@ impl InProgress<'_> {
         }
     }
 
-    /// The leader refused it, so nothing has changed.
+    /// The leader refused it, so it has changed nothing.
     pub(super) fn refused(mut self) {
         self.asked = None;
+        self.session.leases.inner.lock().cache.refused(self.op);
     }
 }
 
@@ -304,6 +305,7 @@ impl Session {
             done,
             wait_ms: wait.as_millis() as u32,
             writing: joins.unwrap_or_default(),
+            last_grant: self.leases.inner.lock().writes.last_grant(),
         });
         let what = || "renewal of the leases on cached attributes".to_owned();
         let deadline = Instant::now() + RECALL_WAIT + RECALL_DEADLINE;

@@ -85,6 +85,8 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
         let end = hold_on(session, buffers, hold).await;
         tracing::debug!(?end, "this mount gives up what it holds");
         ahead.start_yielding();
+        let mut written = buffers.written();
+        written.retain(|&inode| ahead.holds_data(inode));
         // The other session may have wanted only an existing inode, and nothing that this mount
         // created.
         let is_blameless = end == End::Wanted && ahead.changes_of_existing().is_some();
@@ -98,7 +100,10 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
         }
         ahead.pause();
         tokio::join!(session.all_forgotten_by_kernel(), all_reported(session, hold.session));
-        buffers.lease_held().await;
+        if end == End::Trouble && !written.is_empty() {
+            leader_is_back(session, hold).await;
+        }
+        buffers.lease_held(&written).await;
         give_up(session, hold).await;
         // The changes that waited are now sent, like all that are not about held inodes.
         ahead.resume();
@@ -206,6 +211,13 @@ async fn hold_on<B: Buffers>(session: &Session, buffers: &Arc<B>, hold: Hold) ->
             }
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
+    }
+}
+
+/// Waits until a leader answers. The hold cannot be given up before that anyway.
+async fn leader_is_back(session: &Session, hold: Hold) {
+    while session.id() == hold.session && ask_wanted(session, hold, Duration::ZERO).await.is_err() {
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

@@ -140,7 +140,7 @@ impl Leases {
     pub(super) fn clear(&self) {
         let mut inner = self.inner.lock();
         inner.cache.clear();
-        inner.writes.resume(&[]);
+        inner.writes = WriteLeases::default();
         inner.joining = None;
     }
 

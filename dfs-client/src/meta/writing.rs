@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
-use dfs_common::wire::lease::{GrantNumber, LeaseRun, Recalls, WRITE_LEASES_TOGETHER, WriteGrant, WriteLeaseRequest};
+use dfs_common::wire::lease::{
+    GrantNumber, GrantOrder, LeaseRun, Recalls, WRITE_LEASES_TOGETHER, WriteGrant, WriteLeaseRequest,
+};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::{InodeId, Result};
 use dfs_lease::RunHeard;
@@ -28,7 +30,8 @@ impl Inner {
             RunHeard::Same => {
                 if let Some(joining) = self.joining.take() {
                     let wanted = joining.wanted.unwrap_or_default();
-                    self.writes.resume(if recalls.kept { &wanted } else { &[] });
+                    self.writes
+                        .resume(recalls.run.term, if recalls.kept { &wanted } else { &[] });
                 }
             }
             RunHeard::Next => {
@@ -131,7 +134,10 @@ impl Session {
                     MetaResponse::WriteLease(Some(grant)) => {
                         let mut inner = self.leases.inner.lock();
                         if inner.cache.position().0 == run && inner.joining.is_none() {
-                            inner.writes.granted(grant.number, inodes.iter().copied());
+                            let (term, number) = (run.term, grant.number);
+                            inner
+                                .writes
+                                .granted(GrantOrder { term, number }, inodes.iter().copied());
                             return Ok(Some(grant));
                         }
                     }
@@ -151,11 +157,21 @@ impl Session {
         self.leases.inner.lock().writes.checked(inode, grant);
     }
 
-    /// From now on writes to these files may be buffered.
-    pub(crate) fn open_to_write(&self, inodes: &[InodeId], grant: GrantNumber) {
+    /// From now on writes to this file may be buffered.
+    pub(crate) fn open_to_write(&self, inode: InodeId, grant: GrantNumber) {
+        self.leases.inner.lock().writes.open(inode, grant);
+    }
+
+    /// These leases take the place of the hold. If that has expired, what was buffered under it is
+    /// checked before it is sent.
+    pub(crate) fn replace_hold(&self, inodes: &[InodeId], grant: GrantNumber) {
         let mut inner = self.leases.inner.lock();
         for &inode in inodes {
-            inner.writes.open(inode, grant);
+            if self.is_holding(inode) {
+                inner.writes.open(inode, grant);
+            } else {
+                inner.writes.doubt(inode, grant);
+            }
         }
     }
 

@@ -56,6 +56,9 @@ pub struct RecallQuestion {
     /// Files that the session has buffered writes of. In its first request of a run, it asks to
     /// keep the write leases on them that it had in the run before.
     pub writing: Vec<InodeId>,
+    /// The last write lease that it got. If two sessions ask to keep the lease on one file, the one
+    /// with the earlier grant has lost it without knowing.
+    pub last_grant: GrantOrder,
 }
 
 /// Most files in [`RecallQuestion::writing`] and in one [`WriteLeaseRequest`].
@@ -78,8 +81,15 @@ pub struct Recalls {
 }
 
 /// Tells the grants of write leases apart, so that a late copy of a return ends no later lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GrantNumber(pub u64);
+
+/// Orders the grants of all leaders. The default value comes before any grant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct GrantOrder {
+    pub term: u64,
+    pub number: GrantNumber,
+}
 
 /// A recall of a write lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

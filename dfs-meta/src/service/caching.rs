@@ -56,10 +56,12 @@ pub(super) struct Made {
 }
 
 impl Claimed {
-    /// The change has been applied, or will never be. See [`LeaseTable::end`].
-    fn end(mut self) -> Option<ReadMark> {
-        let claim = self.claim.take()?;
-        self.shared.end(&claim)
+    /// Applies the change that this claim is for, and ends it. See [`LeaseTable::end`].
+    pub(super) async fn propose(mut self, kind: CommandKind, until: Instant) -> Result<(Outcome, Option<ReadMark>)> {
+        let left = until.saturating_duration_since(Instant::now());
+        self.in_doubt = true;
+        let outcome = self.shared.propose(kind, left).await?;
+        Ok((outcome, self.claim.take().and_then(|claim| self.shared.end(&claim))))
     }
 }
 
@@ -163,11 +165,8 @@ impl Shared {
         until: Instant,
     ) -> Result<(Outcome, Option<ReadMark>)> {
         loop {
-            let mut claim = self.claim(by, Access::Change, inodes, until).await?;
-            let left = until.saturating_duration_since(Instant::now());
-            claim.in_doubt = true;
-            let outcome = self.propose(kind.clone(), left).await?;
-            let since = claim.end();
+            let claim = self.claim(by, Access::Change, inodes, until).await?;
+            let (outcome, since) = claim.propose(kind.clone(), until).await?;
             match outcome {
                 Outcome::Obstructed(obstacle) => self.clear(obstacle, until).await?,
                 outcome => return Ok((outcome, since)),
@@ -512,7 +511,7 @@ impl Shared {
     /// These sessions have ended, and their mounts rely on nothing any more.
     pub(super) fn end_leases(&self, sessions: &[SessionId]) {
         self.running.ended(sessions);
-        let _ = self.leases(|table, _| sessions.iter().for_each(|&session| table.ended(session)));
+        let _ = self.leases(|table, now_ms| sessions.iter().for_each(|&session| table.ended(now_ms, session)));
         self.caching.wake();
     }
 }

@@ -16,6 +16,7 @@ use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
     ChainId, ChainTableId, ChunkIndex, Error, ErrorCode, InodeId, Reason, Result, RetryClass, RoutingTable, SessionId,
 };
+use dfs_lease::Access;
 use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -147,10 +148,10 @@ impl Shared {
             ..growing
         };
         let command = CommandKind::FoundLength(found);
-        // In a box, since the command may meet an obstacle in its turn.
-        Box::pin(self.propose_claimed(command, SessionId::SYSTEM, &[growing.inode], until))
-            .await
-            .map(|_| ())
+        let claim = self
+            .claim(SessionId::SYSTEM, Access::Measure, &[growing.inode], until)
+            .await?;
+        claim.propose(command, until).await.map(|_| ())
     }
 }
 

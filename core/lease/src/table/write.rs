@@ -10,7 +10,7 @@ use dfs_common::{InodeId, SessionId};
 
 use crate::grant::{KEPT, ToWrite};
 
-use super::{Access, Claim, INODES_MAX, LeaseTable, ON_THEIR_WAY_MS, Recalled, Writer};
+use super::{Access, Claim, INODES_MAX, LeaseTable, Leased, ON_THEIR_WAY_MS, Recalled, Writer};
 
 impl LeaseTable {
     /// The inodes to which other sessions may have buffered writes.
@@ -91,6 +91,21 @@ impl LeaseTable {
         self.fenced.clear();
     }
 
+    /// A session that ends in silence may have left data beyond the end of its files. The next
+    /// writer removes that with its new truncation epoch, instead of waiting for a commit of it.
+    pub(super) fn leave_unfenced(&mut self, now_ms: u64, session: SessionId) {
+        if self.unheard.contains(&session) {
+            return self.lapse(now_ms, session);
+        }
+        let holder = self.sessions.get(&session);
+        if holder.is_some_and(|holder| holder.over_ms() <= now_ms) {
+            let is_written = |leased: &&mut Leased| leased.writer.is_some_and(|writer| writer.session == session);
+            for leased in self.inodes.values_mut().filter(is_written) {
+                leased.unfenced_until_ms = now_ms + ON_THEIR_WAY_MS;
+            }
+        }
+    }
+
     /// The session has written back what it had buffered of these files.
     pub fn returned(&mut self, request: &WriteLeaseRequest) {
         if request.run.term != self.term {
@@ -122,10 +137,19 @@ impl LeaseTable {
     /// A session that begins this run wants to keep write leases that it had in the run `before`,
     /// or under an earlier leader, whose leases still keep everybody else away.
     pub(super) fn keep_write_leases(&mut self, question: &RecallQuestion, before: Option<u64>) {
-        let is_contested = |inode| self.inodes.get(inode).is_some_and(|leased| leased.writer.is_some());
-        if before.is_none() && question.writing.iter().any(is_contested) {
-            // One of the two had lost its lease under the last leader. This one keeps none, and may
-            // have writes on their way.
+        let is_later = |rival: &SessionId| {
+            let holder = self.sessions.get(rival);
+            holder.is_some_and(|holder| holder.last_grant >= question.last_grant)
+        };
+        let writer_of = |inode| Some(self.inodes.get(inode)?.writer?.session);
+        if before.is_none()
+            && question
+                .writing
+                .iter()
+                .filter_map(writer_of)
+                .any(|rival| is_later(&rival))
+        {
+            // It had lost its leases under the last leader, and may have writes on their way.
             self.unkept.insert(question.session);
             return;
         }
@@ -141,6 +165,8 @@ impl LeaseTable {
             return;
         }
         holder.kept = true;
+        holder.last_grant = question.last_grant;
+        holder.leases += question.writing.len();
         let writer = Writer {
             session: question.session,
             run: holder.run,
@@ -149,8 +175,15 @@ impl LeaseTable {
             since_ms: None,
         };
         for &inode in &question.writing {
-            self.inodes.entry(inode).or_default().writer = Some(writer);
-            holder.leases += 1;
+            let earlier = self.inodes.entry(inode).or_default().writer.replace(writer);
+            // A rival that was heard first has let its leases expire. So it does not rely on this
+            // one, and asks for it again before it extends the file.
+            if let Some(rival) = earlier.filter(|earlier| earlier.session != question.session)
+                && let Some(holder) = self.sessions.get_mut(&rival.session)
+            {
+                holder.leases = holder.leases.saturating_sub(1);
+                self.unkept.insert(rival.session);
+            }
         }
     }
 }

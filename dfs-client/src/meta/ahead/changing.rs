@@ -8,7 +8,7 @@ use dfs_common::{Hold, Result};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{Ahead, Entry, LOW_NUMBERS, MAX_QUEUED};
+use super::{Ahead, Entry, LOW_NUMBERS, MAX_QUEUED, Terms};
 use crate::meta::describe::describe;
 use crate::meta::held::{Outcome, Setting};
 use crate::meta::reason::Reason;
@@ -29,7 +29,7 @@ enum Attempt {
 }
 
 impl Ahead {
-    fn attempt(&self, session: &Session, caller: Caller, op: &NamespaceOp, within: Option<Hold>) -> Attempt {
+    fn attempt(&self, session: &Session, caller: Caller, op: &NamespaceOp, terms: &Terms) -> Attempt {
         // Subscribe before anything is examined, so that no tick is missed.
         let resumed = self.resumed.subscribe();
         let leased = self.is_leased(session.now_ms());
@@ -38,7 +38,7 @@ impl Ahead {
         let mut inner = self.inner.lock();
         let epoch = inner.held.epoch();
         let other = |within: Hold| (Some(within.epoch), within.session) != (epoch, session.id());
-        if epoch.is_none() || within.is_some_and(other) {
+        if epoch.is_none() || terms.within.is_some_and(other) {
             return Attempt::NotHere;
         }
         if inner.requests.is_arriving(op) {
@@ -93,6 +93,7 @@ impl Ahead {
                         foreseen: *foreseen,
                         session: setting.session,
                         hold,
+                        hold_lost: terms.hold_lost.clone(),
                     });
                 }
                 drop(inner);
@@ -102,19 +103,18 @@ impl Ahead {
         }
     }
 
-    /// Makes a change locally, if it is about a held inode (and under the hold `within`, if given).
-    /// `None` if it must be sent to the group.
+    /// Makes a change locally, if it is about a held inode. `None` if it must be sent to the group.
     pub(in crate::meta) async fn change(
         &self,
         session: &Session,
         caller: Caller,
         op: &NamespaceOp,
-        within: Option<Hold>,
+        terms: &Terms,
         deadline: Instant,
     ) -> Option<Result<NamespaceChange>> {
         let patience = Instant::now() + PAUSE_MAX;
         loop {
-            match self.attempt(session, caller, op, within) {
+            match self.attempt(session, caller, op, terms) {
                 Attempt::Done(outcome) => return Some(outcome),
                 Attempt::NotHere => return None,
                 Attempt::Wait(mut moved, is_pause) => {

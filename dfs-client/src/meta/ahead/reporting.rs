@@ -42,11 +42,16 @@ impl Ahead {
     }
 
     fn fail(&self, entry: &Entry, error: &Error) {
-        let error = held::lost(error, &describe(&entry.op));
-        tracing::error!("{error}");
+        let waiter = entry.hold_lost.upgrade().filter(|_| error.code == ErrorCode::HoldLost);
         let mut inner = self.inner.lock();
-        let about = entry.op.parents().chain(entry.foreseen.subject);
-        inner.refusals.record(about, &error);
+        if let Some(waiter) = waiter {
+            let _ = waiter.set(error.clone());
+        } else {
+            let error = held::lost(error, &describe(&entry.op));
+            tracing::error!("{error}");
+            let about = entry.op.parents().chain(entry.foreseen.subject);
+            inner.refusals.record(about, &error);
+        }
         inner.untrue += 1;
         // Later changes were computed from an outcome that did not happen.
         inner.held.clear();

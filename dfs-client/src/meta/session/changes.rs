@@ -1,6 +1,7 @@
 //! Makes changes of the namespace, each exactly once: locally if the inodes are held, else at the
 //! group.
 
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
@@ -12,7 +13,7 @@ use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::{LOCKS_RECALLED, SYSTEM, Session, Turn};
-use crate::meta::ahead::Leaving;
+use crate::meta::ahead::{Leaving, Terms};
 use crate::meta::describe::describe;
 use crate::meta::leader::Answer;
 use crate::meta::reason::{Reason, unexpected};
@@ -58,15 +59,45 @@ impl Session {
     /// `HoldLost`, since others may have changed what it is about.
     pub(crate) fn change_within(
         &self,
-        hold: Option<Hold>,
+        within: Option<Hold>,
+        caller: Caller,
+        op: NamespaceOp,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<NamespaceChange>> {
+        let hold_lost = Weak::new();
+        self.change_on(Terms { within, hold_lost }, caller, op, deadline)
+    }
+
+    /// Like [`Session::change_within`], but returns only when the group has the change. So the end
+    /// of a hold is an error of this call, and not a loss that a later fsync reports.
+    pub(crate) async fn change_and_report(
+        &self,
+        within: Option<Hold>,
+        caller: Caller,
+        op: NamespaceOp,
+        deadline: Instant,
+    ) -> Result<NamespaceChange> {
+        let refusal = Arc::new(OnceLock::new());
+        let hold_lost = Arc::downgrade(&refusal);
+        let change = self
+            .change_on(Terms { within, hold_lost }, caller, op, deadline)
+            .await?;
+        self.ahead.wait_reported(deadline).await?;
+        refusal.get().cloned().map_or(Ok(change), Err)
+    }
+
+    fn change_on(
+        &self,
+        terms: Terms,
         caller: Caller,
         op: NamespaceOp,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<NamespaceChange>> {
         Box::pin(async move {
+            let hold = terms.within;
             let mut has_asked = false;
             for _ in 0..HOLDS_FOR_ONE {
-                if let Some(outcome) = self.ahead.change(self, caller, &op, hold, deadline).await {
+                if let Some(outcome) = self.ahead.change(self, caller, &op, &terms, deadline).await {
                     // The cached attributes are older than this change.
                     if outcome.is_ok() {
                         self.leases.changed_here(&op);

@@ -31,7 +31,24 @@ impl Session {
             if let Some(answers) = reads.iter().map(|read| self.known(read)).collect() {
                 return Ok(answers);
             }
-            let mut reads: Vec<_> = reads.into_iter().map(|read| self.shortcut(read)).collect();
+            let shortcuts: Vec<_> = reads.iter().map(|read| self.shortcut(read.clone())).collect();
+            let answers = self.read_from_leader(shortcuts.clone(), deadline).await?;
+            // This mount may have given the name to another inode in the meantime.
+            let is_gone = |at: usize| matches!(&answers[at], Err(error) if error.code == ErrorCode::StaleInode);
+            if (0..reads.len()).any(|at| is_gone(at) && shortcuts[at] != reads[at]) {
+                return self.read_from_leader(reads, deadline).await;
+            }
+            Ok(answers)
+        })
+    }
+
+    /// Returns as many answers as there are reads.
+    fn read_from_leader(
+        &self,
+        mut reads: Vec<NamespaceRead>,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Vec<Result<NamespaceAnswer>>>> {
+        Box::pin(async move {
             let asked = reads.len();
             reads.extend(self.look_ahead(&reads));
             let mut order = Order::MayOvertake;

@@ -10,6 +10,7 @@ use dfs_common::wire::meta::{
 };
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
 use dfs_common::{Error, ErrorCode, Hold, HoldEpoch, InodeId, Result, SessionId};
+use dfs_lease::Access;
 use dfs_namespace::command::{CommandKind, Outcome};
 use dfs_namespace::{Growing, Obstacle};
 use tokio::sync::watch;
@@ -332,11 +333,10 @@ impl Cluster {
             length_bytes,
             ..growing
         };
-        let kind = CommandKind::FoundLength(found);
-        // In a box, because a change may itself have to find a length.
-        Box::pin(self.propose_claimed(kind, SessionId::SYSTEM, [growing.inode]))
-            .await
-            .map(|_| ())
+        let claim = self.claim(SessionId::SYSTEM, Access::Measure, [growing.inode]).await;
+        self.submit(CommandKind::FoundLength(found));
+        self.end(&claim);
+        Ok(())
     }
 }
 

@@ -38,7 +38,7 @@ impl Cluster {
         self.caching.moved.send_modify(|count| *count += 1);
     }
 
-    async fn claim(&self, by: SessionId, access: Access, inodes: impl IntoIterator<Item = InodeId>) -> Claim {
+    pub async fn claim(&self, by: SessionId, access: Access, inodes: impl IntoIterator<Item = InodeId>) -> Claim {
         let claim = self.caching.table.lock().begin(self.now_ms(), by, access, inodes);
         self.tick();
         self.wait(&claim, |_, _| Some(())).await;
@@ -70,7 +70,7 @@ impl Cluster {
         }
     }
 
-    fn end(&self, claim: &Claim) {
+    pub fn end(&self, claim: &Claim) {
         self.caching.table.lock().end(self.now_ms(), claim);
         self.tick();
     }
@@ -317,7 +317,7 @@ impl Cluster {
     }
 
     pub fn end_leases(&self, session: SessionId) {
-        self.caching.table.lock().ended(session);
+        self.caching.table.lock().ended(self.now_ms(), session);
         self.tick();
     }
 }

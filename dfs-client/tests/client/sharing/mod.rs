@@ -64,6 +64,37 @@ fn appenders_go_on_beside_one_that_was_stopped_or_evicted() {
 }
 
 #[test]
+fn appends_under_a_hold_outlast_an_election() {
+    for seed in 1..=100 {
+        if let Err(violation) = run(&Plan::of_expired_hold(seed), Log::Off).verdict {
+            panic!("seed {seed}: {violation}");
+        }
+    }
+}
+
+#[test]
+fn a_writer_that_stands_still_beside_a_reader_loses_nothing() {
+    for seed in 1..=from_environment("STANDSTILLS", 100) {
+        let outcome = run(&Plan::of_standstill(seed), Log::On);
+        if let Err(violation) = outcome.verdict {
+            panic!("{}\nseed {seed}: {violation}", outcome.log.join("\n"));
+        }
+    }
+}
+
+/// Each of these has found a bug. It showed in only some of the runs.
+#[test]
+fn seeds_that_have_failed_pass() {
+    for seed in [3_707, 8_917, 10_231, 10_504, 71_413, 78_362, 88_810] {
+        for _ in 0..40 {
+            if let Err(violation) = run(&Plan::draw(seed), Log::Off).verdict {
+                panic!("seed {seed}: {violation}");
+            }
+        }
+    }
+}
+
+#[test]
 #[ignore = "shows the events of a seed that has failed"]
 fn replay() {
     let plan = Plan::draw(from_environment("SHARING_FROM", 1));

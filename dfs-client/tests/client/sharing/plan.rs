@@ -130,6 +130,78 @@ impl Plan {
         let faults = vec![fault];
         Self { seed, mounts, faults }
     }
+
+    /// The first mount has created the log, and syncs each append to it. It is paused for so long
+    /// that the second one, which only reads, takes its hold.
+    pub fn of_standstill(seed: u64) -> Self {
+        let dice = &mut Dice::new(seed);
+        // The length is reported with the first two syncs, and then once a second.
+        let at_ms = *dice.pick(&[50, 1_000]) + dice.below(150);
+        let lasts_ms = dice.between(1_400, 2_200);
+        let mount = |action, pauses: Vec<u64>| {
+            let object = Object::Log;
+            let call = |after_ms| Call {
+                after_ms,
+                action,
+                object,
+            };
+            MountPlan {
+                rate_percent: 100,
+                processes: vec![pauses.into_iter().map(call).collect()],
+            }
+        };
+        let reads = [
+            at_ms + dice.below(100),
+            dice.below(600),
+            dice.below(20),
+            dice.below(200),
+        ];
+        let mounts = vec![
+            mount(Action::WriteDurably, vec![10; 80]),
+            mount(Action::Read, reads.into()),
+        ];
+        let fault = |kind, at_ms, lasts_ms| Fault {
+            kind,
+            mount: 0,
+            at_ms,
+            lasts_ms,
+            follows_write: false,
+        };
+        let most_ms = *dice.pick(&[3, 10, 30, 100]);
+        let faults = vec![
+            fault(FaultKind::Pause, at_ms, lasts_ms),
+            fault(FaultKind::Delay { most_ms }, at_ms - 50, 4_000),
+        ];
+        Self { seed, mounts, faults }
+    }
+
+    /// The first mount has created the log and appends to it until an election, in which its hold
+    /// expires. The second one appends for the first time during the election.
+    pub fn of_expired_hold(seed: u64) -> Self {
+        let dice = &mut Dice::new(seed);
+        let at_ms = dice.between(200, 600);
+        let appending = |pauses: Vec<u64>| {
+            let append = |after_ms| Call {
+                after_ms,
+                action: Action::Write,
+                object: Object::Log,
+            };
+            MountPlan {
+                rate_percent: 100,
+                processes: vec![pauses.into_iter().map(append).collect()],
+            }
+        };
+        let mounts = vec![appending(vec![20; 60]), appending(vec![at_ms + dice.between(100, 900)])];
+        let fault = Fault {
+            kind: FaultKind::Election,
+            mount: 0,
+            at_ms,
+            lasts_ms: dice.between(400, 2_500),
+            follows_write: false,
+        };
+        let faults = vec![fault];
+        Self { seed, mounts, faults }
+    }
 }
 
 fn mount(dice: &mut Dice, objects: &[Object]) -> MountPlan {

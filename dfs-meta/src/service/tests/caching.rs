@@ -33,6 +33,7 @@ impl<'a> Mount<'a> {
             done: self.done,
             wait_ms,
             writing: Vec::new(),
+            last_grant: dfs_common::wire::lease::GrantOrder::default(),
         };
         match self.world.call(CLIENT, MetaRequest::Recalls(question)).await {
             MetaResponse::Recalls(recalls) => recalls,

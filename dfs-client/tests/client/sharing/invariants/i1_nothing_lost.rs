@@ -1,5 +1,6 @@
 //! I1: the log consists of whole records, each once. An append is missing only if its process got
-//! an error afterwards, or if its mount was killed before it was certain.
+//! an error afterwards, or if its mount was killed before it was certain. A mount that keeps its
+//! session gets such an error only if another one has appended too.
 
 use std::collections::BTreeSet;
 
@@ -31,6 +32,13 @@ pub fn judge(history: &History) -> Result<(), String> {
         let is_excused = history.was_killed(append.mount) || history.calls.iter().any(reports);
         if history.is_certain(append) || !is_excused {
             return Err(format!("this is lost: {append:?}"));
+        }
+    }
+    for call in history.calls.iter().filter(|call| call.object == Object::Log) {
+        let is_alone = || history.changes(Object::Log).all(|append| append.mount == call.mount);
+        let was_evicted = history.evictions.iter().any(|(mount, _)| *mount == call.mount);
+        if call.error.is_some() && !was_evicted && is_alone() {
+            return Err(format!("nothing was in the way of this: {call:?}"));
         }
     }
     Ok(())
