@@ -161,41 +161,46 @@ impl Mount {
     /// unreported writes that an earlier lease covered, finds out what became of them. `None` if
     /// the group grants no leases. The caller must have the lease turn.
     async fn regain(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<Option<WriteGrant>> {
-        // Leases belong to the mount's present session, which must not get them for an earlier one.
-        self.check_session(file)?;
-        let has_no_writes = {
-            let inner = file.inner.lock();
-            inner.lease.alone.is_none() || (inner.dirty.is_empty() && inner.kept.uncommitted_end() == 0)
-        };
-        let Some(grant) = self.session.lease_to_write(&[file.inode], deadline).await? else {
-            return Ok(None);
-        };
-        self.check_session(file)?;
-        let is_unfenced = {
-            let mut inner = file.inner.lock();
-            inner.lease.is_unfenced |= grant.after_silence;
-            inner.lease.is_unfenced
-        };
-        match grant.present.first() {
-            Some(present) => Self::learn(file, present),
-            None => self.refresh(file, deadline).await?,
-        }
-        let is_undisturbed = {
-            let inner = file.inner.lock();
-            let alone = inner.lease.alone;
-            alone.is_none_or(|alone| alone.is_undisturbed(&inner.attributes))
-        };
-        if !(has_no_writes || is_undisturbed) || is_unfenced {
-            self.drop_overtaken(file);
-            let _turn = self.turn(file, "write", deadline).await?;
-            self.commit_lengths(file, deadline).await?;
-            if is_unfenced {
-                self.fence(file, deadline).await?;
+        loop {
+            // Leases belong to the mount's present session, which must not get them for an earlier
+            // one.
+            self.check_session(file)?;
+            let has_no_writes = {
+                let inner = file.inner.lock();
+                inner.lease.alone.is_none() || (inner.dirty.is_empty() && inner.kept.uncommitted_end() == 0)
+            };
+            let Some(grant) = self.session.lease_to_write(&[file.inode], deadline).await? else {
+                return Ok(None);
+            };
+            self.check_session(file)?;
+            let is_unfenced = {
+                let mut inner = file.inner.lock();
+                inner.lease.is_unfenced |= grant.after_silence;
+                inner.lease.is_unfenced
+            };
+            match grant.present.first() {
+                Some(present) => Self::learn(file, present),
+                None => self.refresh(file, deadline).await?,
+            }
+            let is_undisturbed = {
+                let inner = file.inner.lock();
+                let alone = inner.lease.alone;
+                alone.is_none_or(|alone| alone.is_undisturbed(&inner.attributes))
+            };
+            if !(has_no_writes || is_undisturbed) || is_unfenced {
+                self.drop_overtaken(file);
+                let _turn = self.turn(file, "write", deadline).await?;
+                self.commit_lengths(file, deadline).await?;
+                // The lease has ended. Without it, each further attempt would stop the mount that
+                // has it for two seconds.
+                if is_unfenced && !self.fence(file, deadline).await? {
+                    continue;
+                }
                 file.inner.lock().lease.is_unfenced = false;
             }
+            self.session.note_checked(file.inode, grant.number);
+            return Ok(Some(grant));
         }
-        self.session.note_checked(file.inode, grant.number);
-        Ok(Some(grant))
     }
 
     /// If another mount has extended or truncated the file since this one lost the lease, nobody

@@ -344,16 +344,13 @@ impl Mount {
     }
 
     /// Begins a new truncation epoch, in which the chains refuse what other mounts have in flight.
-    /// The caller must hold the commit turn.
-    pub(super) async fn fence(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
-        loop {
-            self.commit_lengths(file, deadline).await?;
-            self.outwait_cut(file, deadline).await?;
-            let cut = file.inner.lock().cut();
-            if self.cut_garbage(file, cut, deadline).await? {
-                return Ok(());
-            }
-        }
+    /// Returns `false` if another mount has cut the file in the meantime. The caller must hold the
+    /// commit turn.
+    pub(super) async fn fence(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<bool> {
+        self.commit_lengths(file, deadline).await?;
+        self.outwait_cut(file, deadline).await?;
+        let cut = file.inner.lock().cut();
+        self.cut_garbage(file, cut, deadline).await
     }
 
     /// Removes what lies beyond the end, or finishes a cut that another mount began and does not
