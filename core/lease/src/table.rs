@@ -568,13 +568,15 @@ impl LeaseTable {
             let Some(leased) = self.inodes.get(&inode) else {
                 continue;
             };
+            let is_in_way = |writer: &Writer| claim.access.waits_for(writer, claim.by);
             // Of several sessions that ask for a write lease, one gets it first.
-            let is_due = leased.writer.is_some_and(|writer| writer.recall.is_due(now_ms));
+            let is_due = leased
+                .writer
+                .is_some_and(|writer| is_in_way(&writer) && writer.recall.is_due(now_ms));
             wait.recalls |= is_due && self.recall(now_ms, claim.by, claim.access, inode);
             let Some(leased) = self.inodes.get_mut(&inode) else {
                 continue;
             };
-            let is_in_way = |writer: &Writer| claim.access.waits_for(writer, claim.by);
             if let Some(writer) = leased.writer.as_mut().filter(|writer| is_in_way(writer))
                 && writer.since_ms.is_some_and(|since_ms| now_ms >= since_ms + OVERDUE_MS)
             {

@@ -893,6 +893,13 @@ fn a_length_is_recorded_without_waiting_for_the_writer() {
     let claim = table.begin(1_000, SessionId::SYSTEM, Access::Measure, [FILES[0]]);
     assert_eq!(table.wait(1_000, &claim), Wait::default());
     assert!(!table.has_recalls(session(0)));
+    let _ = table.end(1_000, &claim);
+    let mark = table.reading();
+    let _ = table.grant(1_000, session(0), mark, [FILES[0]]);
+    let claim = table.begin(1_000, SessionId::SYSTEM, Access::Measure, [FILES[0]]);
+    let wait = table.wait(1_000, &claim);
+    assert!(wait.longest_ms.is_some(), "its cache is recalled");
+    assert!(!wait.recalls, "only once");
 }
 
 #[test]

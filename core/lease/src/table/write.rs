@@ -10,7 +10,7 @@ use dfs_common::{InodeId, SessionId};
 
 use crate::grant::{KEPT, ToWrite};
 
-use super::{Access, Claim, INODES_MAX, LeaseTable, Leased, ON_THEIR_WAY_MS, Recalled, Writer};
+use super::{Access, Claim, INODES_MAX, LeaseTable, ON_THEIR_WAY_MS, Recalled, Writer};
 
 impl LeaseTable {
     /// The inodes to which other sessions may have buffered writes.
@@ -91,16 +91,20 @@ impl LeaseTable {
         self.fenced.clear();
     }
 
-    /// A session that ends in silence may have left data beyond the end of its files. The next
-    /// writer removes that with its new truncation epoch, instead of waiting for a commit of it.
+    /// A session that ends in silence, or without following a recall, may have left data beyond the
+    /// end of its files. The next writer removes that with its new truncation epoch, instead of
+    /// waiting for a commit of it.
     pub(super) fn leave_unfenced(&mut self, now_ms: u64, session: SessionId) {
         if self.unheard.contains(&session) {
             return self.lapse(now_ms, session);
         }
-        let holder = self.sessions.get(&session);
-        if holder.is_some_and(|holder| holder.over_ms() <= now_ms) {
-            let is_written = |leased: &&mut Leased| leased.writer.is_some_and(|writer| writer.session == session);
-            for leased in self.inodes.values_mut().filter(is_written) {
+        let Some(holder) = self.sessions.get(&session) else {
+            return;
+        };
+        let is_silent = holder.over_ms() <= now_ms;
+        let has_failed = |writer: Writer| writer.session == session && (is_silent || writer.since_ms.is_some());
+        for leased in self.inodes.values_mut() {
+            if leased.writer.is_some_and(has_failed) {
                 leased.unfenced_until_ms = now_ms + ON_THEIR_WAY_MS;
             }
         }
