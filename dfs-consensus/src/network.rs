@@ -176,6 +176,21 @@ impl Link {
     }
 }
 
+/// No server has this number.
+const NOBODY: u64 = 0;
+
+/// The vote in an answer, as the engine may see it. A vote for this server in a later term than the
+/// request's was asked for ahead of the engine (see `standing`). The engine would adopt it without
+/// ending its leadership, and then neither lead nor stand. So it learns only of the term.
+fn disowned(answered: Vote, sent: Vote) -> Vote {
+    let ((term, server), (own_term, me)) = (leader_id(&answered), leader_id(&sent));
+    if server == me && term > own_term {
+        Vote::new(term, NOBODY)
+    } else {
+        answered
+    }
+}
+
 impl RaftNetwork<TypeConfig> for Link {
     async fn append_entries(
         &mut self,
@@ -197,8 +212,10 @@ impl RaftNetwork<TypeConfig> for Link {
         }
         rpc.leader_commit = self.commit_to_send(rpc.leader_commit);
         let sent = BootInstant::now();
-        let answer = self.ask(KIND_APPEND, &rpc, &option).await?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        let mut answer = self.ask(KIND_APPEND, &rpc, &option).await?;
+        if let AppendEntriesResponse::HigherVote(vote) = &mut answer {
+            *vote = disowned(*vote, rpc.vote);
+        } else {
             self.network
                 .confirmations
                 .lock()
@@ -218,7 +235,9 @@ impl RaftNetwork<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, Failed<RaftError<u64, InstallSnapshotError>>> {
         self.may_speak()?;
-        self.ask(KIND_SNAPSHOT_PART, &rpc, &option).await
+        let answer: InstallSnapshotResponse<u64> = self.ask(KIND_SNAPSHOT_PART, &rpc, &option).await?;
+        let vote = disowned(answer.vote, rpc.vote);
+        Ok(InstallSnapshotResponse { vote })
     }
 
     async fn vote(
@@ -226,10 +245,27 @@ impl RaftNetwork<TypeConfig> for Link {
         rpc: VoteRequest<u64>,
         option: RPCOption,
     ) -> Result<VoteResponse<u64>, Failed<RaftError<u64>>> {
-        self.ask(KIND_VOTE, &rpc, &option).await
+        let mut answer: VoteResponse<u64> = self.ask(KIND_VOTE, &rpc, &option).await?;
+        answer.vote = disowned(answer.vote, rpc.vote);
+        Ok(answer)
     }
 
     fn backoff(&self) -> Backoff {
         Backoff::new(std::iter::repeat(BACKOFF))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_that_has_asked_for_later_votes_learns_only_of_their_term() {
+        let own = Vote::new_committed(4, 1);
+        let seen = disowned(Vote::new(5, 1), own);
+        assert!(seen > own && seen.leader_id.node_id != 1, "{seen}");
+        for other in [own, Vote::new(4, 1), Vote::new(5, 2), Vote::new_committed(5, 2)] {
+            assert_eq!(disowned(other, own), other);
+        }
     }
 }

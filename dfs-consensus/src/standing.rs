@@ -105,12 +105,12 @@ impl Standing {
             if pause_ms > 0 {
                 tokio::time::sleep(Duration::from_millis(u64::from(pause_ms.min(PAUSE_MAX_MS)))).await;
             }
-            // By now somebody may lead, or may have got this server's vote.
-            let is_overtaken = || self.elections.lock().last_heard() != heard;
+            // By now somebody may lead, this server included, or may have got this server's vote.
+            let leads = || self.raft.metrics().borrow().state == openraft::ServerState::Leader;
+            let is_overtaken = || leads() || self.elections.lock().last_heard() != heard;
             let is_dragging = self.elections.lock().is_dragging();
             if is_dragging && !is_overtaken() && self.has_history().await {
                 self.canvass().await;
-                self.elections.lock().pause(chance, Instant::now());
             }
             if is_overtaken() {
                 continue;
@@ -124,6 +124,7 @@ impl Standing {
                 continue;
             }
             tracing::info!("this server stands for election");
+            self.elections.lock().pause(chance, Instant::now());
             if self.raft.trigger().elect().await.is_err() {
                 return;
             }
