@@ -27,9 +27,10 @@ pub(super) struct MachineStore {
     receiving: BTreeMap<u64, PathBuf>,
 }
 
-/// Up to this many commands are applied on the calling thread: they take microseconds in memory,
-/// and switching threads costs more. Larger batches must not delay other work.
-const INLINE_COMMANDS: usize = 32;
+/// Commands up to this total size are applied on the calling thread: they take little time in
+/// memory, and switching threads costs more. Larger batches must not delay other work. Their number
+/// would say little, since one command may have hundreds of changes.
+const INLINE_BYTES: usize = 1 << 10;
 
 /// Runs blocking work so that it does not hold up other tasks.
 fn blocking<R>(work: impl FnOnce() -> R) -> R {
@@ -171,11 +172,11 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
                 .await
                 .map_err(|error| StorageError::from(StorageIOError::apply(last, AnyError::error(error))))?;
         }
-        let commands = |entry: &Entry| match &entry.payload {
-            EntryPayload::Normal(batch) => batch.0.len(),
+        let bytes = |entry: &Entry| match &entry.payload {
+            EntryPayload::Normal(batch) => batch.0.iter().map(|command| command.len()).sum(),
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
         };
-        if entries.iter().map(commands).sum::<usize>() <= INLINE_COMMANDS {
+        if entries.iter().map(bytes).sum::<usize>() <= INLINE_BYTES {
             self.apply_entries(&entries)
         } else {
             blocking(|| self.apply_entries(&entries))

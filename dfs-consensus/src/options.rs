@@ -40,7 +40,7 @@ pub struct RaftOptions {
     pub service_report: Arc<Mutex<ServiceReport>>,
     /// Size of a log segment.
     pub segment_size_bytes: u64,
-    /// Entries between two snapshots.
+    /// Entries between two snapshots, at most. Most snapshots are made earlier, by size.
     pub snapshot_every: u64,
     /// Entries kept behind a snapshot, so that a server that was away for a moment gets entries
     /// instead of a snapshot.
@@ -76,7 +76,7 @@ impl RaftOptions {
             clocks: Arc::default(),
             service_report: Arc::default(),
             segment_size_bytes: 16 << 20,
-            snapshot_every: 50_000,
+            snapshot_every: 1_000_000,
             keep_behind_snapshot: 10_000,
         }
     }

@@ -1,4 +1,8 @@
-//! Frees space that the log takes on a disk that is nearly full.
+//! Frees the space that the log takes, by asking for snapshots.
+//!
+//! A snapshot writes the whole state. So it is made when the log has grown by as much as the last
+//! one took, and its cost for each command does not grow with the state (Ongaro, "Consensus:
+//! Bridging Theory and Practice", 2014, section 5.1.2).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,19 +13,25 @@ use crate::room::Room;
 /// Interval between checks; a snapshot takes a while.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// A snapshot is made at once for this many entries, and for fewer after [`AFTER_A_WHILE`].
+/// While the disk has room, fewer entries are not worth a snapshot, however small the state is.
+const USUAL_ENTRIES: u64 = 50_000;
+
+/// On a disk that is nearly full, a snapshot is made at once for this many entries, and for fewer
+/// after [`AFTER_A_WHILE`].
 const WORTH_ENTRIES: u64 = 100;
 const AFTER_A_WHILE: Duration = Duration::from_secs(10);
 
-/// While the disk is nearly full, makes snapshots early and keeps no log entries behind them. A
-/// server that falls behind meanwhile gets the snapshot.
+/// Whether a snapshot is due on a disk with room, this many entries after the last one.
+fn is_due(entries: u64, room: &Room) -> bool {
+    entries >= USUAL_ENTRIES && room.has_log_outgrown_snapshot()
+}
+
+/// Makes snapshots when they are due. While the disk is nearly full, makes them early and keeps no
+/// log entries behind them. A server that falls behind meanwhile gets the snapshot.
 pub(super) async fn relieve(raft: Raft, room: Arc<Room>) {
     let mut made = Instant::now();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        if !room.report().is_low() {
-            continue;
-        }
         let (applied, snapshot, purged) = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow();
@@ -33,10 +43,11 @@ pub(super) async fn relieve(raft: Raft, room: Arc<Room>) {
         } else {
             1
         };
-        let asked = if applied >= snapshot + worth {
+        let (entries, is_low) = (applied.saturating_sub(snapshot), room.report().is_low());
+        let asked = if is_due(entries, &room) || (is_low && entries >= worth) {
             made = Instant::now();
             raft.trigger().snapshot().await
-        } else if snapshot > purged {
+        } else if is_low && snapshot > purged {
             raft.trigger().purge_log(snapshot - 1).await
         } else {
             Ok(())
@@ -44,5 +55,22 @@ pub(super) async fn relieve(raft: Raft, room: Arc<Room>) {
         if asked.is_err() {
             return;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_larger_state_waits_for_a_longer_log() {
+        let room = Room::open(std::path::Path::new("/nowhere"));
+        assert!(!is_due(USUAL_ENTRIES - 1, &room));
+        assert!(is_due(USUAL_ENTRIES, &room));
+        room.note_snapshot(200 << 20);
+        room.note_logged(199 << 20);
+        assert!(!is_due(10 * USUAL_ENTRIES, &room));
+        room.note_logged(1 << 20);
+        assert!(is_due(USUAL_ENTRIES, &room));
     }
 }

@@ -50,8 +50,9 @@ const RESERVED_BYTES: u64 = 8 << 20;
 /// With less free space than this, the ballast is removed.
 const BALLAST_GOES_BYTES: u64 = RESERVED_BYTES + (4 << 20);
 
-/// In the store of the applied state, a batch takes at most this many times its size.
-const STATE_TIMES: u64 = 2;
+/// In the store of the applied state, a batch takes at most this many times its size, with its redo
+/// record.
+const STATE_TIMES: u64 = 3;
 
 /// How much room a disk has left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -270,6 +271,11 @@ impl Room {
             free_bytes: self.free_bytes.load(Ordering::Relaxed),
             kept_bytes: self.kept_bytes.load(Ordering::Relaxed),
         }
+    }
+
+    /// Whether the log has grown by more than the newest snapshot takes.
+    pub(crate) fn has_log_outgrown_snapshot(&self) -> bool {
+        self.logged_bytes.load(Ordering::Relaxed) >= self.snapshot_bytes.load(Ordering::Relaxed)
     }
 
     /// Records the size of the newest snapshot. There must be room for the next one.

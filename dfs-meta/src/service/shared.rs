@@ -263,8 +263,17 @@ impl<S: Store> Applied for State<S> {
     }
 
     fn orphans(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<InodeId>> {
-        let orphans = Self::orphans(self, after, limit)?;
-        Ok(orphans.into_iter().map(|orphan| orphan.inode).collect())
+        // Commits wait while a page is read, and readers wait behind them.
+        const PAGE: usize = 256;
+        let mut inodes = Vec::new();
+        loop {
+            let wanted = PAGE.min(limit - inodes.len());
+            let page = Self::orphans(self, inodes.last().copied().or(after), wanted)?;
+            inodes.extend(page.iter().map(|orphan| orphan.inode));
+            if page.len() < PAGE {
+                return Ok(inodes);
+            }
+        }
     }
 
     fn counts(&self) -> Counts {

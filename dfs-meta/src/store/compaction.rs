@@ -18,6 +18,7 @@ use dfs_namespace::store::StoreError;
 use dfs_tasks::tolerated;
 
 use super::database::{CHECKSUM_KEY, Database, Sum, backend};
+use super::writes::Writes;
 
 /// A database is copied when it exceeds its rows by this much.
 const WORTH: Excess = Excess {
@@ -99,8 +100,7 @@ struct Copy {
 pub(super) struct CopiedBatch {
     passed: Vec<u8>,
     sum: Sum,
-    batch: sled::Batch,
-    is_empty: bool,
+    batch: Writes,
 }
 
 impl CopiedBatch {
@@ -109,17 +109,13 @@ impl CopiedBatch {
         if key >= self.passed.as_slice() {
             return;
         }
-        self.is_empty = false;
         if let Some(old) = old {
             self.sum.remove(key, old);
         }
-        match new {
-            Some(new) => {
-                self.sum.add(key, new);
-                self.batch.insert(key, new);
-            }
-            None => self.batch.remove(key),
+        if let Some(new) = new {
+            self.sum.add(key, new);
         }
+        self.batch.push(key, new);
     }
 }
 
@@ -145,25 +141,24 @@ impl Compaction {
         self.copy.as_ref().map(|copy| CopiedBatch {
             passed: copy.passed.clone(),
             sum: copy.sum,
-            batch: sled::Batch::default(),
-            is_empty: true,
+            batch: Writes::default(),
         })
     }
 
     /// Writes the copy's part of a commit that is already in the current database.
     pub(super) fn commit(&mut self, batch: Option<CopiedBatch>) {
-        let Some(batch) = batch.filter(|batch| !batch.is_empty) else {
+        let Some(batch) = batch.filter(|copied| !copied.batch.is_empty()) else {
             return;
         };
         self.write(batch.batch, batch.sum);
     }
 
     /// Writes to the copy, and abandons it if that fails. sled panics on some disk errors.
-    fn write(&mut self, batch: sled::Batch, sum: Sum) {
+    fn write(&mut self, batch: Writes, sum: Sum) {
         let Some(copy) = &mut self.copy else {
             return;
         };
-        match tolerated(|| copy.database.apply(batch, sum)) {
+        match tolerated(|| copy.database.fill(batch, sum)) {
             Ok(Ok(())) => copy.sum = sum,
             Ok(Err(error)) => self.give_up(&dfs_common::Error::from(error).detail),
             Err(_) => self.give_up("sled panicked"),
@@ -205,7 +200,7 @@ impl Compaction {
         let Some(copy) = &self.copy else {
             return Ok(None);
         };
-        let mut rows = sled::Batch::default();
+        let mut rows = Writes::default();
         let (mut copied, mut last, mut bytes) = (copy.sum, None, 0);
         for row in current
             .tree()?
@@ -215,7 +210,7 @@ impl Compaction {
             let (key, sealed) = row.map_err(backend("reading rows"))?;
             bytes += key.len() + sealed.len();
             copied.add(&key, &sealed);
-            rows.insert(&key, sealed);
+            rows.push(&key, Some(&sealed));
             last = Some(key);
             if bytes >= STEP_BYTES {
                 break;

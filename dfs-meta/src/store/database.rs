@@ -1,12 +1,16 @@
 //! One sled database, with a checksum of its rows.
 //!
-//! sled 0.34 keeps batches atomic and in order over a crash. But its flush does not make the file's
-//! size durable, and its recovery may panic on damaged files. Neither matters here, since missing
-//! and broken rows are rebuilt from the log. This module only has to notice them. So every batch
-//! carries a checksum of all rows, and a database whose rows do not match it does not open. (A
-//! damaged value would not open anyway, but nobody would notice a missing row.) The checksum covers
-//! sealed bytes, so a start and a compaction decrypt nothing. It guards against accidents only;
-//! servers compare the [`digest`](super::digest).
+//! sled's own batches are not used: each stops all readers of the process until it is written, also
+//! while it waits for the disk. A batch is written row by row instead, after a *redo record* that
+//! has all its rows. sled 0.34 keeps writes in order over a crash, so a start finds that record if
+//! it finds a part of the batch, and completes the batch.
+//!
+//! sled's flush does not make the file's size durable, and its recovery may panic on damaged files.
+//! Neither matters here, since missing and broken rows are rebuilt from the log. This module only
+//! has to notice them. So every batch carries a checksum of all rows, and a database whose rows do
+//! not match it does not open. (A damaged value would not open anyway, but nobody would notice a
+//! missing row.) The checksum covers sealed bytes, so a start and a compaction decrypt nothing. It
+//! guards against accidents only; servers compare the [`digest`](super::digest).
 
 use std::path::PathBuf;
 use std::sync::mpsc;
@@ -15,6 +19,8 @@ use std::time::{Duration, Instant};
 
 use dfs_namespace::store::StoreError;
 use dfs_tasks::tolerated;
+
+use super::writes::{self, Writes};
 
 /// Memory for sled's page cache.
 const CACHE_BYTES: u64 = 128 << 20;
@@ -32,6 +38,9 @@ const CLOSES_WITHIN: Duration = Duration::from_secs(10);
 
 /// Key of the checksum. It sorts after the keys of all rows.
 pub(super) const CHECKSUM_KEY: [u8; 2] = [0xff, 0x01];
+
+/// Key of the redo record, in sled's default tree. There it shares no page with rows.
+const REDO_KEY: &[u8] = b"redo";
 
 /// What one row adds to the checksum. A batch can update a sum from its own rows alone, and the
 /// order of rows does not matter.
@@ -87,6 +96,22 @@ fn checked_sum(tree: &sled::Tree) -> Result<Sum, Box<dyn std::error::Error + Sen
     }
 }
 
+fn write_rows(tree: &sled::Tree, encoded: &[u8]) -> sled::Result<()> {
+    writes::decode(encoded).try_for_each(|(key, value)| match value {
+        Some(value) => tree.insert(key, value).map(drop),
+        None => tree.remove(key).map(drop),
+    })
+}
+
+/// Completes a batch that a crash has interrupted. The checksum notices a damaged record.
+fn redo(database: &sled::Db, tree: &sled::Tree) -> sled::Result<()> {
+    if let Some(record) = database.get(REDO_KEY)? {
+        write_rows(tree, &record)?;
+        database.remove(REDO_KEY)?;
+    }
+    Ok(())
+}
+
 pub(super) fn backend(doing: &'static str) -> impl Fn(sled::Error) -> StoreError {
     move |source| StoreError::Backend {
         doing,
@@ -122,6 +147,7 @@ impl Database {
                 }
             };
             let tree = database.open_tree("rows")?;
+            redo(&database, &tree)?;
             let sum = checked_sum(&tree);
             Ok::<_, sled::Error>((database, tree, sum))
         });
@@ -135,10 +161,22 @@ impl Database {
         }
     }
 
-    /// Commits rows together with the resulting checksum.
-    pub(super) fn apply(&self, mut batch: sled::Batch, sum: Sum) -> Result<(), StoreError> {
-        batch.insert(&CHECKSUM_KEY, &sum.checksum.to_le_bytes());
-        self.tree()?.apply_batch(batch).map_err(backend("committing a batch"))
+    /// Commits rows together with the resulting checksum: a crash leaves all of them or none.
+    /// Readers may see a part of them meanwhile.
+    pub(super) fn commit(&self, mut rows: Writes, sum: Sum) -> Result<(), StoreError> {
+        let (tree, database) = self.handles()?;
+        rows.push(&CHECKSUM_KEY, Some(&sum.checksum.to_le_bytes()));
+        database
+            .insert(REDO_KEY, rows.as_bytes())
+            .and_then(|_| write_rows(tree, rows.as_bytes()))
+            .and_then(|()| database.remove(REDO_KEY).map(drop))
+            .map_err(backend("committing a batch"))
+    }
+
+    /// Like [`Database::commit`], for a database that no start uses before it is complete.
+    pub(super) fn fill(&self, mut rows: Writes, sum: Sum) -> Result<(), StoreError> {
+        rows.push(&CHECKSUM_KEY, Some(&sum.checksum.to_le_bytes()));
+        write_rows(self.tree()?, rows.as_bytes()).map_err(backend("copying rows"))
     }
 
     pub(super) fn flush(&self) -> Result<(), StoreError> {

@@ -15,6 +15,7 @@ mod sealed;
 mod state_tests;
 mod thread;
 mod write_back;
+mod writes;
 
 #[cfg(test)]
 use database::mend_checksum;

@@ -19,6 +19,7 @@ use parking_lot::{Mutex, RwLock};
 use super::compaction::Compaction;
 use super::database::{Database, Sum, backend};
 use super::digest::{self, DIGEST_KEY, StateDigest};
+use super::writes::Writes;
 
 /// Returns the number of the valid database. Removes everything else in the store's directory: an
 /// unfinished copy, and what a finished copy has left over.
@@ -45,6 +46,9 @@ fn numbered(directory: &Path) -> std::io::Result<u64> {
 }
 
 /// Rows in sled, with sealed values.
+///
+/// A reader never waits for a commit, and may see a part of it. [`WriteBack`](super::WriteBack)
+/// hides that, since it answers for the rows of a batch until all of them are here.
 pub struct SledStore {
     directory: PathBuf,
     sealer: Box<dyn Seal>,
@@ -157,7 +161,7 @@ impl Store for SledStore {
     fn commit(&self, batch: Batch) -> Result<(), StoreError> {
         let mut writing = self.writing.lock();
         let current = self.current.read();
-        let mut sealed = sled::Batch::default();
+        let mut sealed = Writes::default();
         let mut sum = writing.sum;
         let mut copied = writing.compaction.batch();
         let mut hash = writing.hash.clone();
@@ -170,13 +174,10 @@ impl Store for SledStore {
             if let Some(copied) = &mut copied {
                 copied.row(key, old, new.as_deref());
             }
-            match new {
-                Some(new) => {
-                    sum.add(key, &new);
-                    sealed.insert(key, new);
-                }
-                None => sealed.remove(key),
+            if let Some(new) = &new {
+                sum.add(key, new);
             }
+            sealed.push(key, new.as_deref());
             Ok::<_, StoreError>(())
         };
         for (key, value) in batch.iter() {
@@ -189,7 +190,7 @@ impl Store for SledStore {
             }
         }
         write(&DIGEST_KEY, stored(&DIGEST_KEY)?.as_deref(), Some(hash.as_bytes()))?;
-        current.apply(sealed, sum)?;
+        current.commit(sealed, sum)?;
         writing.sum = sum;
         writing.hash = hash;
         writing.compaction.commit(copied);
@@ -273,6 +274,55 @@ mod tests {
         drop(store);
         let error = dfs_common::Error::from(open().unwrap_err());
         assert!(error.detail.contains("do not add up"), "{error}");
+    }
+
+    /// Copies the files of an open store, as the death of its process would leave them.
+    fn copy_files(from: &Path, to: &Path) {
+        std::fs::create_dir_all(to).unwrap();
+        for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+            let target = to.join(entry.file_name());
+            if entry.path().is_dir() {
+                copy_files(&entry.path(), &target);
+            } else {
+                std::fs::copy(entry.path(), target).unwrap();
+            }
+        }
+    }
+
+    #[test]
+    fn a_commit_that_is_stuck_halfway_stops_no_reader_and_a_start_completes_it() {
+        // sled stops a writer when a subscriber has left 1,024 events unread.
+        const ROWS: u32 = 2_000;
+        let (directory, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let store = SledStore::open(directory.path(), Plain).unwrap();
+        store.commit(batch(&[(b"old", Some(b"1"))])).unwrap();
+        let mut large = Batch::default();
+        for row in 0..ROWS {
+            large.put(row.to_be_bytes().to_vec(), value(row));
+        }
+        let mut events = store.current.read().tree().unwrap().watch_prefix([0]);
+        let answer = std::thread::scope(|scope| {
+            scope.spawn(|| store.commit(large).unwrap());
+            events.next().unwrap();
+            let (answer, answered) = std::sync::mpsc::channel();
+            let (store, from, to) = (&store, directory.path(), crashed.path());
+            scope.spawn(move || {
+                while store.get(&1_024_u32.to_be_bytes()).unwrap().is_none() {
+                    std::thread::yield_now();
+                }
+                store.flush().unwrap();
+                copy_files(from, to);
+                answer.send(store.scan(&[], &[0xff], usize::MAX).unwrap().len())
+            });
+            let answer = answered.recv_timeout(std::time::Duration::from_secs(30));
+            events.by_ref().take(ROWS as usize - 1).for_each(drop);
+            answer
+        });
+        assert!(answer.unwrap() < ROWS as usize, "the commit was not stuck");
+        let started = SledStore::open(crashed.path(), Plain).unwrap();
+        let rows = |store: &SledStore| store.scan(&[], &[0xff], usize::MAX).unwrap();
+        assert!(rows(&started) == rows(&store));
+        assert_eq!(started.digest().unwrap(), store.digest().unwrap());
     }
 
     /// Bits that are flipped in turn, spread evenly over the file.

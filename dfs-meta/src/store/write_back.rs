@@ -5,9 +5,9 @@
 //! cache of the log. So a commit returns when it is in memory, and one thread writes the gathered
 //! batches to the store below.
 //!
-//! Invariant: the store below holds the state after some commit, never a part of a commit. Commits
-//! are merged whole and written in order, one batch at a time. Batches that are lost when the
-//! process dies are replayed from the log, since the log's position is a row like any other.
+//! Invariant: after a crash, the store below holds the state after some commit. Commits are merged
+//! whole and written in order, one batch at a time. Batches that are lost when the process dies are
+//! replayed from the log, since the log's position is a row like any other.
 //! Readers see every commit at once: they read the newest pending row, or else the store below.
 
 use std::fmt;
@@ -34,9 +34,20 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// compacted.
 const TIDY_EVERY: Duration = Duration::from_secs(1);
 
-/// While few batches wait, the thread rests this many times as long as it took to write the last
+/// Until a batch is full, the thread rests this many times as long as it took to write the last
 /// one: requests need the processor more than the store below does.
 const REST: u32 = 8;
+
+/// For this many rows that are written, a compaction in progress takes one step. So it ends under
+/// load too.
+const ROWS_A_STEP: usize = 1_000;
+
+/// When more than this percentage of the room for waiting rows is taken, commits slow down to the
+/// pace of the store below. Without that, one of them would wait for a whole batch.
+const PACED_ABOVE: usize = 60;
+
+/// The longest pause of a commit that is paced.
+const PACE_MAX: Duration = Duration::from_millis(50);
 
 /// A store that commits to memory and writes to `S` in the background.
 pub struct WriteBack<S: Store> {
@@ -62,6 +73,8 @@ struct Work {
     /// Somebody waits until all batches are written, so do not gather.
     hurry: bool,
     stop: bool,
+    /// What writing one row of the last batch took.
+    row_time: Duration,
     /// Why no more batches are written.
     failed: Option<String>,
 }
@@ -144,10 +157,11 @@ impl<S: Store> Shared<S> {
                 return;
             }
             let start = Instant::now();
-            let done = self.write_oldest().and_then(|()| self.compact());
+            let done = self.write_oldest().and_then(|rows| Ok((rows, self.compact(rows)?)));
             let took = start.elapsed();
+            let rows;
             match done {
-                Ok(more) => is_compacting = more,
+                Ok(done) => (rows, is_compacting) = done,
                 Err(reason) => {
                     tracing::error!(reason, "the metadata store takes no more rows");
                     self.work.lock().failed = Some(reason);
@@ -157,25 +171,25 @@ impl<S: Store> Shared<S> {
             }
             let mut work = self.work.lock();
             self.changed.notify_all();
-            let (rest, until) = match self.pending.read().fullness() {
-                0..25 => (REST, 25),
-                25..50 => (1, 50),
-                _ => (0, 0),
-            };
-            let rests = |work: &mut Work| !work.stop && !work.hurry && self.pending.read().fullness() < until;
-            if rest > 0 && !is_compacting {
-                self.changed.wait_while_for(&mut work, rests, took * rest);
+            work.row_time = took.checked_div(rows as u32).unwrap_or(work.row_time);
+            let rests = |work: &mut Work| !work.stop && !work.hurry && self.pending.read().len() <= 1;
+            if !is_compacting {
+                self.changed.wait_while_for(&mut work, rests, took * REST);
             }
         }
     }
 
-    /// Lets the store below free space that it does not need. `true`: there is more to do.
-    fn compact(&self) -> Result<bool, String> {
-        let compact = || self.below.compact(self.room.report());
-        match tolerated(compact) {
-            Ok(done) => done.map_err(|error| dfs_common::Error::from(error).detail),
-            Err(_) => Err("the store below panicked".to_owned()),
+    /// Lets the store below free space that it does not need, after it has taken `rows`. `true`:
+    /// there is more to do.
+    fn compact(&self, rows: usize) -> Result<bool, String> {
+        for _ in 0..=rows / ROWS_A_STEP {
+            let disk = self.room.report();
+            self.pending.write().is_disk_low = disk.is_low();
+            if !guarded(|| self.below.compact(disk))? {
+                return Ok(false);
+            }
         }
+        Ok(true)
     }
 
     /// Whether the disk has room for the oldest batch.
@@ -196,22 +210,17 @@ impl<S: Store> Shared<S> {
         true
     }
 
-    fn write_oldest(&self) -> Result<(), String> {
+    /// Returns the number of rows.
+    fn write_oldest(&self) -> Result<usize, String> {
         let Some(oldest) = self.pending.write().oldest() else {
-            return Ok(());
+            return Ok(0);
         };
         // The batch stays readable until its rows are in the store below.
-        let commit = || self.below.commit(oldest.as_ref().clone());
-        // sled panics on some disk errors. Callers that wait for this thread must learn of those
-        // too.
-        match tolerated(commit) {
-            Ok(done) => done.map_err(|error| dfs_common::Error::from(error).detail)?,
-            Err(_) => return Err("the store below panicked".to_owned()),
-        }
+        guarded(|| self.below.commit(oldest.to_batch()))?;
         // While the batch is pending, nobody reads these rows from the store below.
-        self.read.forget(oldest.iter().map(|(key, _)| key));
+        self.read.forget(oldest.keys());
         self.pending.write().written();
-        Ok(())
+        Ok(oldest.keys().len())
     }
 
     fn check(work: &Work) -> Result<(), StoreError> {
@@ -221,7 +230,14 @@ impl<S: Store> Shared<S> {
         }
     }
 
-    /// Waits until no more than `percent` of the room for waiting batches is taken.
+    /// Waits as long as the store below needs for this many rows.
+    fn pace(&self, rows: usize) {
+        let mut work = self.work.lock();
+        let pause = work.row_time.saturating_mul(rows as u32).min(PACE_MAX);
+        self.changed.wait_for(&mut work, pause);
+    }
+
+    /// Waits until no more than `percent` of the room for waiting rows is taken.
     fn wait_until(&self, percent: usize) -> Result<(), StoreError> {
         let mut work = self.work.lock();
         loop {
@@ -237,6 +253,15 @@ impl<S: Store> Shared<S> {
             self.changed.notify_all();
             self.changed.wait_for(&mut work, LOOK_EVERY);
         }
+    }
+}
+
+/// Calls the store below. sled panics on some disk errors, and callers that wait for the writing
+/// thread must learn of those too.
+fn guarded<T>(call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, String> {
+    match tolerated(call) {
+        Ok(done) => done.map_err(|error| dfs_common::Error::from(error).detail),
+        Err(_) => Err("the store below panicked".to_owned()),
     }
 }
 
@@ -259,10 +284,16 @@ impl<S: Store> Rows for WriteBack<S> {
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
         let pending = self.shared.pending.read().range(from, to, limit);
-        // Reads enough rows from below that `limit` are left even if every pending deletion removes
-        // one.
-        let deleted = pending.values().filter(|value| value.is_none()).count();
-        let below = self.shared.below.scan(from, to, limit.saturating_add(deleted))?;
+        // Pending deletions may remove any number of the rows below, or none: most of their rows
+        // never got there. So this reads more only while rows are missing.
+        let (mut below, mut from, mut page_rows) = (Vec::new(), from.to_vec(), limit);
+        while below.len() < limit {
+            let page = self.shared.below.scan(&from, to, page_rows)?;
+            let next = page.get(page_rows - 1).map(|(key, _)| [key, &[0][..]].concat());
+            below.extend(page.into_iter().filter(|(key, _)| !pending.contains_key(key)));
+            let Some(next) = next else { break };
+            (from, page_rows) = (next, page_rows.saturating_mul(2));
+        }
         Ok(dfs_namespace::store::merge(below, pending.iter().collect(), limit))
     }
 }
@@ -272,8 +303,11 @@ impl<S: Store> Store for WriteBack<S> {
         if batch.is_empty() {
             return Ok(());
         }
-        if self.shared.pending.read().fullness() > 100 {
+        let fullness = self.shared.pending.read().fullness();
+        if fullness > 100 {
             self.shared.wait_until(100)?;
+        } else if fullness > PACED_ABOVE {
+            self.shared.pace(batch.len());
         }
         let is_new = self.shared.pending.write().append(batch);
         let work = self.shared.work.lock();
@@ -386,6 +420,71 @@ mod tests {
             store.commit(commit).unwrap();
         }
         watcher.join().unwrap();
+    }
+
+    /// Counts the rows that scans return. Its commits wait while `gate` is locked.
+    #[derive(Default)]
+    struct Watched {
+        rows: MemoryStore,
+        scanned: Mutex<usize>,
+        gate: Mutex<()>,
+    }
+
+    impl Rows for Watched {
+        fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+            self.rows.get(key)
+        }
+        fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
+            let rows = self.rows.scan(from, to, limit)?;
+            *self.scanned.lock() += rows.len();
+            Ok(rows)
+        }
+    }
+
+    impl Store for Watched {
+        fn commit(&self, batch: Batch) -> Result<(), StoreError> {
+            let _gate = self.gate.lock();
+            self.rows.commit(batch)
+        }
+        fn clear(&self) -> Result<(), StoreError> {
+            self.rows.clear()
+        }
+    }
+
+    #[test]
+    fn a_scan_reads_no_more_for_deletions_of_rows_that_are_not_below() {
+        let rows = |keys: std::ops::Range<u8>, value| batch(&keys.map(|key| (key, value)).collect::<Vec<_>>());
+        let store = store(Watched::default());
+        store.below().commit(rows(100..250, Some(1))).unwrap();
+        let _stopped = store.below().gate.lock();
+        store.commit(rows(0..100, None)).unwrap();
+        assert_eq!(store.scan(&[], &[255], 1).unwrap(), [(vec![100], vec![1])]);
+        assert_eq!(*store.below().scanned.lock(), 1);
+        store.commit(rows(100..200, None)).unwrap();
+        assert_eq!(store.scan(&[], &[255], 1).unwrap(), [(vec![200], vec![1])]);
+    }
+
+    #[test]
+    fn commits_wait_while_the_store_below_is_stuck_and_go_on_after_it() {
+        let store = store(Watched::default());
+        let stopped = store.below().gate.lock();
+        let large = |key| {
+            let mut batch = Batch::default();
+            batch.put(vec![key], vec![0; 3 << 20]);
+            batch
+        };
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| (0..20).try_for_each(|key| store.commit(large(key))));
+            while !store.shared.work.lock().hurry {
+                std::thread::sleep(Duration::from_millis(5));
+            }
+            let fullness = store.shared.pending.read().fullness();
+            drop(stopped);
+            writer.join().unwrap().unwrap();
+            assert!((101..=110).contains(&fullness), "{fullness} %");
+        });
+        store.drain().unwrap();
+        assert_eq!(store.below().scan(&[], &[255], 100).unwrap().len(), 20);
     }
 
     #[test]
