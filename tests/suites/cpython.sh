@@ -15,3 +15,8 @@ run "$MOUNT/python" mount.log
 wait
 cat mount.log
 diff local.log mount.log || { grep -h -A 12 -E '^(FAIL|ERROR):' mount.log.*; exit 1; }
+# Two runs that have tested nothing are equal too.
+if grep -v ': Ran [1-9]' mount.log; then
+    echo "these modules ran no test; install libpython3.11-testsuite" >&2
+    exit 1
+fi
