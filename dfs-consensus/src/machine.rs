@@ -172,11 +172,11 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
                 .await
                 .map_err(|error| StorageError::from(StorageIOError::apply(last, AnyError::error(error))))?;
         }
-        let bytes = |entry: &Entry| match &entry.payload {
-            EntryPayload::Normal(batch) => batch.0.iter().map(|command| command.len()).sum(),
+        let size = |entry: &Entry| match &entry.payload {
+            EntryPayload::Normal(batch) => batch.0.iter().map(bytes::Bytes::len).sum(),
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
         };
-        if entries.iter().map(bytes).sum::<usize>() <= INLINE_BYTES {
+        if entries.iter().map(size).sum::<usize>() <= INLINE_BYTES {
             self.apply_entries(&entries)
         } else {
             blocking(|| self.apply_entries(&entries))
