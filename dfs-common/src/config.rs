@@ -80,8 +80,9 @@ pub struct NodeSection {
     /// weeks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scrub_mib_per_s: Option<u64>,
-    /// Metadata only: number of commands in the log between two snapshots. Default: 50,000. A lower
-    /// number makes starts faster and writes more to the disk.
+    /// Metadata only: most entries in the log between two snapshots. Default: a million, but from
+    /// 50,000 on, a snapshot is made when the log is as large as the last one. A lower number makes
+    /// starts faster and writes more to the disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_every: Option<u64>,
     /// Default: on.

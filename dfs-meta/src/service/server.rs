@@ -50,7 +50,7 @@ pub struct MetaOptions {
     pub data: PathBuf,
     /// Local address to bind.
     pub listen: SocketAddr,
-    /// Commands between two snapshots; `None` for the default.
+    /// Most entries between two snapshots; `None` for the default.
     pub snapshot_every: Option<u64>,
 }
 
