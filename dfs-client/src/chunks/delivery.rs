@@ -18,7 +18,10 @@ use crate::routing::epoch_changed;
 
 /// How long one replica may take to answer. It may have to wait for a pending write or a slow disk.
 /// A dead one is noticed sooner, by its connection or by the chain's new epoch.
-pub(super) const ATTEMPT: Duration = Duration::from_secs(5);
+///
+/// Other mounts wait five seconds for what this one has buffered, and may then remove it. A lost
+/// request must be repeated before that.
+pub(super) const ATTEMPT: Duration = Duration::from_secs(4);
 
 /// A read that takes longer is sent to another member too. The first answer counts.
 const HEDGE: Duration = Duration::from_millis(250);

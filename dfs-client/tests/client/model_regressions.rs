@@ -1564,3 +1564,26 @@ fn caches_of_an_expired_session_are_not_used() {
         ],
     );
 }
+
+/// One request is lost while another mount waits for the file. It was repeated only when the other
+/// mount had stopped waiting, which then removed the data as garbage.
+#[test]
+fn a_lost_request_is_repeated_while_another_mount_still_waits_for_it() {
+    let cut = Step::Cut {
+        m: 0,
+        cable: Cable::Nodes,
+        ms: 400,
+    };
+    let append = Step::Append {
+        m: 0,
+        h: 0,
+        len: 70_000,
+    };
+    must_hold(
+        Servers::NEW,
+        &[create(1), open(0), cut, append, write(1, 3 * BLOCK, 70_000), fsync(0)],
+    );
+    for seed in [73_782, 387_297, 620_299] {
+        must_hold_under([seed], Servers::of(seed), &crate::harness::program::random(seed).steps);
+    }
+}
