@@ -94,10 +94,13 @@ impl Mount {
                 return Ok(Some(if what == Seek::Data { offset } else { length }));
             }
             self.drain(file, deadline).await?;
-            match what {
-                Seek::Data => Ok(self.next_data(file, offset, deadline).await?.filter(|&at| at < length)),
-                Seek::Hole => self.next_hole(file, offset, length, deadline).await.map(Some),
-            }
+            let found = match what {
+                Seek::Data => self.next_data(file, offset, deadline).await?.filter(|&at| at < length),
+                Seek::Hole => Some(self.next_hole(file, offset, length, deadline).await?),
+            };
+            // If the session has ended in the meantime, the file may have been purged.
+            self.check_lease(file).await?;
+            Ok(found)
         })
     }
 

@@ -36,8 +36,13 @@ const BURST_PAUSE: Duration = Duration::from_millis(1);
 /// Time for the return itself.
 const RETURN: Duration = Duration::from_secs(2);
 
-/// A write that is not an append waits this long for the lease. Then it is buffered without it.
+/// A write that is not an append waits this long for a leader. Then it is buffered without the
+/// lease.
 const PATIENCE: Duration = Duration::from_secs(2);
+
+/// If there is a leader, such a write waits until the holder must have returned the lease. A write
+/// beyond the end that is made without the lease looks like garbage to the holder.
+const HOLDER_PATIENCE: Duration = WRITE_BACK.saturating_add(RETURN);
 
 /// For this long after a write did not get the lease in time, other writes to the file do not wait
 /// for the lease.
@@ -70,20 +75,24 @@ impl Mount {
         if need == Need::IfPossible && (self.session.is_leader_away() || is_waived()) {
             return Ok(Cover::Waived);
         }
-        let until = match need {
-            Need::Certain => deadline,
-            Need::IfPossible => deadline.min(Instant::now() + PATIENCE),
-        };
-        match self.lease(file, until).await {
-            Ok(cover) => Ok(cover),
-            Err(error) if need == Need::Certain || error.code == ErrorCode::SessionExpired => Err(error),
-            Err(error) => {
-                tracing::info!(inode = file.inode.0, "other mounts may see this write late: {error}");
-                if !self.session.note_leader_away() {
-                    file.inner.lock().lease.waived_until = Some(Instant::now().into_std() + WAIVED);
+        if need == Need::Certain {
+            return self.lease(file, deadline).await;
+        }
+        let last = deadline.min(Instant::now() + HOLDER_PATIENCE);
+        loop {
+            let until = deadline.min(Instant::now() + PATIENCE);
+            let error = match self.lease(file, until).await {
+                Err(error) if error.code != ErrorCode::SessionExpired => error,
+                outcome => return outcome,
+            };
+            if !self.session.note_leader_away() {
+                if error.code == ErrorCode::Timeout && until < last {
+                    continue;
                 }
-                Ok(Cover::Waived)
+                file.inner.lock().lease.waived_until = Some(Instant::now().into_std() + WAIVED);
             }
+            tracing::info!(inode = file.inode.0, "other mounts may see this write late: {error}");
+            return Ok(Cover::Waived);
         }
     }
 
@@ -279,14 +288,15 @@ impl Mount {
     }
 
     /// Waits for the lease turn, so that a write that has just got the lease is added first. A
-    /// truncation may have the turn for longer, but does not depend on the lease.
+    /// truncation, or a task that sends lost writes again, may have the turn for longer. Neither
+    /// depends on the lease.
     async fn turn_to_return<'a>(&self, file: &'a FileState, until: Instant) -> Option<MutexGuard<'a, ()>> {
         let mut patience = until;
         loop {
             match tokio::time::timeout_at(patience, file.lease_turn.lock()).await {
                 Ok(turn) => return Some(turn),
-                Err(_) if self.session.may_write(file.inode) => return None,
-                // The task that has the turn is still finding out what others did to the file.
+                Err(_) if !file.inner.lock().lease.is_unfenced => return None,
+                // The leader takes a return to mean that a silent holder has been fenced.
                 Err(_) => patience = Instant::now() + LOOK_EVERY,
             }
         }

@@ -331,6 +331,9 @@ impl Mount {
                 deadline,
             )
             .await?;
+        // The session may have ended while the read waited. A removed file is purged then, and
+        // what is missing of it would look like holes.
+        self.check_lease(file).await?;
         let is_news = |run: &BlockRun| seen.is_none_or(|seen| run.version > seen);
         if runs.iter().any(is_news) && self.session.may_grow(file.inode).is_none() {
             // An fsync must cover what its caller may have read, even if no change has announced

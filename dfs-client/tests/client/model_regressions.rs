@@ -1587,3 +1587,36 @@ fn a_lost_request_is_repeated_while_another_mount_still_waits_for_it() {
         must_hold_under([seed], Servers::of(seed), &crate::harness::program::random(seed).steps);
     }
 }
+
+fn random_program_must_hold(seed: u64) {
+    must_hold_under([seed], Servers::of(seed), &crate::harness::program::random(seed).steps);
+}
+
+/// A read of a removed file waits until the session has expired and the file is purged. It must
+/// not return zeros.
+#[test]
+fn a_read_that_outlasts_its_session_fails() {
+    random_program_must_hold(706_172);
+}
+
+/// The holder of the lease is slow to return it. If another mount then writes beyond the end
+/// without the lease, the holder removes that as garbage.
+#[test]
+fn a_write_waits_for_a_slow_holder_of_the_lease() {
+    random_program_must_hold(279_263);
+}
+
+/// A mount gets the lease and has to send a write again, but cannot reach the storage nodes. The
+/// other mount must get the lease all the same.
+#[test]
+fn a_mount_that_cannot_write_again_returns_the_lease() {
+    let cut = |cable, ms| Step::Cut { m: 1, cable, ms };
+    let truncations = Step::Together(Box::new(cut_to(1, 5 * MIB)), Box::new(cut_to(0, 9 * MIB + 100)));
+    let start = [create(2), open(0), open(1), write(1, 9 * MIB + BLOCK, 4096)];
+    // The write is sent and not committed, so the other mount removes it as garbage.
+    let removed = [cut(Cable::Group, 3_000), write(0, 4 * MIB, 4096), flush(0)];
+    for pause_ms in [0, 2_000, 5_000] {
+        let end = [cut(Cable::Nodes, 50_000), wait(pause_ms), truncations.clone()];
+        must_hold(Servers::NEW, &[&start[..], &removed, &end].concat());
+    }
+}
