@@ -16,6 +16,7 @@ mod kernel;
 mod locks;
 mod mount;
 pub mod mounts;
+mod moved;
 mod operation;
 mod ownership;
 mod privileges;

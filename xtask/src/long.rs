@@ -63,7 +63,7 @@ const ALL: &[Long] = &[
     Long {
         name: "posix",
         takes: "some hours",
-        what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 200 mounts, a million files; or the tests that you name",
+        what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",
         run: |more| {
             let first = "test --release --workspace --test e2e -- --ignored --nocapture --test-threads 1";
             cargo(

@@ -42,6 +42,9 @@ pub enum Writes {
 /// Time for a kernel to drop the pages of a file after an answer.
 const DROPPING_MS: u64 = 50;
 
+/// Time in which a process usually takes in a new length, and drops the page with the old end.
+const TAKING_IN_MS: u64 = 2;
+
 impl PageTime {
     /// A program is shown this mtime, and the kernel remembers it. `foreign` is the number of
     /// changes by others.
@@ -71,6 +74,13 @@ impl PageTime {
             self.dropped(foreign);
         }
         !self.has_dropped(foreign)
+    }
+
+    /// How long another reader's answer has to wait. The kernel sets a new length before it drops
+    /// its pages, and a reader in between gets the zeros that follow the old end.
+    pub fn pause_ms(&self, now_ms: u64) -> u64 {
+        let taken_in = |(_, new_until_ms)| new_until_ms - DROPPING_MS + TAKING_IN_MS;
+        self.length.map_or(0, taken_in).saturating_sub(now_ms)
     }
 
     /// The kernel has no pages from before this many changes by others.
@@ -122,6 +132,16 @@ mod tests {
         assert!(!pages.needs_drop(DROPPING_MS, 10, 2));
         assert!(!pages.needs_drop(DROPPING_MS, 11, 3));
         assert!(pages.needs_drop(2 * DROPPING_MS, 11, 4));
+    }
+
+    #[test]
+    fn a_second_reader_waits_while_the_first_takes_in_a_new_length() {
+        let mut pages = PageTime::default();
+        assert_eq!(pages.pause_ms(100), 0);
+        pages.needs_drop(100, 10, 1);
+        assert_eq!(pages.pause_ms(100), TAKING_IN_MS);
+        pages.needs_drop(110, 10, 1);
+        assert_eq!(pages.pause_ms(110), 0, "the length is the same");
     }
 
     #[test]

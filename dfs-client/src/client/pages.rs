@@ -36,10 +36,16 @@ impl Client {
         inner.page_time.needs_drop(now_ms, attributes.length_bytes, foreign)
     }
 
+    /// Waits until a reader that gets these attributes can rely on the kernel's pages.
     pub async fn drop_outdated_pages(&self, attributes: &Attributes) {
-        if self.has_outdated_pages(attributes)
-            && let Some(file) = self.mount().open_file(attributes.inode)
-        {
+        let Some(file) = self.mount().open_file(attributes.inode) else {
+            return;
+        };
+        let pause_ms = file.inner.lock().page_time.pause_ms(self.mount().now_ms());
+        if pause_ms > 0 {
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        }
+        if self.has_outdated_pages(attributes) {
             self.mount().drop_outdated_pages(&file).await;
         }
     }

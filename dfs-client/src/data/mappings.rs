@@ -45,18 +45,22 @@ impl Mount {
     /// To be called before the kernel reads pages. Gets the present attributes, so that other
     /// mounts send what they have buffered. Returns the number of changes by others up to now.
     pub(super) async fn look_before_read(&self, file: &FileState, deadline: Instant) -> u64 {
-        let is_current = || {
-            let looked_ms = file.inner.lock().watch.looked_ms;
-            self.now_ms() <= looked_ms + CURRENT_MS
-        };
-        if !self.hears_of_changes(file) && !is_current() && !self.session.is_leader_away() {
+        let looked_ms = file.inner.lock().watch.looked_ms;
+        if self.now_ms() > looked_ms + CURRENT_MS {
+            self.look_for_changes(file, deadline).await;
+        }
+        file.inner.lock().foreign
+    }
+
+    /// Learns what other mounts have changed, if the metadata group answers soon.
+    pub(super) async fn look_for_changes(&self, file: &FileState, deadline: Instant) {
+        if !self.hears_of_changes(file) && !self.session.is_leader_away() {
             let until = deadline.min(Instant::now() + PATIENCE);
             if let Err(error) = self.refresh(file, until).await {
-                tracing::info!(inode = file.inode.0, "its pages may be outdated: {error}");
+                tracing::info!(inode = file.inode.0, "a read may be outdated: {error}");
                 self.session.note_leader_away();
             }
         }
-        file.inner.lock().foreign
     }
 
     /// The kernel has pages of this file that were current after `foreign` changes by others. Has

@@ -75,44 +75,59 @@ impl Mount {
                 // its page cache.
                 self.refresh(file, deadline).await?;
             }
-            self.confirm_read(file, deadline).await?;
-            let mut length = file.inner.lock().length();
-            if offset >= length {
-                // Another mount may have extended the file since.
-                let fresh = self.fetch_attributes(file.inode, deadline).await?;
-                let mut inner = file.inner.lock();
-                inner.learn(&fresh);
-                length = inner.length();
-                if offset >= length {
-                    return Ok(Bytes::new());
+            loop {
+                let cut = file.inner.lock().cut();
+                let bytes = self.read_once(handle, offset, size, deadline).await?;
+                // What a truncation has removed in the meantime looks like a hole.
+                if file.inner.lock().cut() == cut || !bytes.contains(&0) {
+                    return Ok(bytes);
+                }
+                if Instant::now() >= deadline {
+                    return Err(Reason::CutWhileRead(file.inode).into());
                 }
             }
-            let size = u64::from(size).min(length - offset);
-            if handle.mode.direct {
-                return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
-            }
-            let (pieces, moment) = {
-                let inner = file.inner.lock();
-                let moment = Moment {
-                    generation: inner.generation,
-                    foreign: inner.foreign,
-                };
-                let overdue_ms = self
-                    .now_ms()
-                    .saturating_sub(LIVE_WRITER.as_millis() as u64 - OVERDUE_MARGIN_MS);
-                let mut pieces = inner.kept.overdue_pieces(offset, size, overdue_ms);
-                pieces.extend(inner.dirty.pieces(offset, size));
-                (pieces, moment)
-            };
-            if covers(&pieces, offset, size) {
-                return Ok(overlay(vec![0; size as usize], offset, &pieces));
-            }
-            let base = self.base(handle, offset, size, length, moment, deadline).await?;
-            if pieces.is_empty() {
-                return Ok(base);
-            }
-            Ok(overlay(base.into(), offset, &pieces))
         })
+    }
+
+    async fn read_once(self: &Arc<Self>, handle: &Handle, offset: u64, size: u32, deadline: Instant) -> Result<Bytes> {
+        let file = &handle.file;
+        self.confirm_read(file, deadline).await?;
+        let mut length = file.inner.lock().length();
+        if offset >= length {
+            // Another mount may have extended the file since.
+            let fresh = self.fetch_attributes(file.inode, deadline).await?;
+            let mut inner = file.inner.lock();
+            inner.learn(&fresh);
+            length = inner.length();
+            if offset >= length {
+                return Ok(Bytes::new());
+            }
+        }
+        let size = u64::from(size).min(length - offset);
+        if handle.mode.direct {
+            return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
+        }
+        let (pieces, moment) = {
+            let inner = file.inner.lock();
+            let moment = Moment {
+                generation: inner.generation,
+                foreign: inner.foreign,
+            };
+            let overdue_ms = self
+                .now_ms()
+                .saturating_sub(LIVE_WRITER.as_millis() as u64 - OVERDUE_MARGIN_MS);
+            let mut pieces = inner.kept.overdue_pieces(offset, size, overdue_ms);
+            pieces.extend(inner.dirty.pieces(offset, size));
+            (pieces, moment)
+        };
+        if covers(&pieces, offset, size) {
+            return Ok(overlay(vec![0; size as usize], offset, &pieces));
+        }
+        let base = self.base(handle, offset, size, length, moment, deadline).await?;
+        if pieces.is_empty() {
+            return Ok(base);
+        }
+        Ok(overlay(base.into(), offset, &pieces))
     }
 
     /// Reads pages that the kernel is going to keep, perhaps for a program that has mapped them.
@@ -125,15 +140,23 @@ impl Mount {
     ) -> Result<Bytes> {
         let file = &handle.file;
         let foreign = self.look_before_read(file, deadline).await;
-        let as_of = {
-            let mut inner = file.inner.lock();
-            inner.watch.has_pages = true;
-            (inner.history(file.session), self.kernel_pages.ticket())
-        };
-        let bytes = self.read(handle, offset, size, deadline).await?;
-        self.kernel_pages.read(file.inode, offset, &bytes, as_of);
-        self.watch_pages(file, foreign);
-        Ok(bytes)
+        loop {
+            let as_of = {
+                let mut inner = file.inner.lock();
+                inner.watch.has_pages = true;
+                (inner.history(file.session), self.kernel_pages.ticket())
+            };
+            let bytes = self.read(handle, offset, size, deadline).await?;
+            // The kernel fills the rest of the pages with zeros. If it has learned a greater length
+            // in the meantime, it shows them as content.
+            let is_short = bytes.len() < size as usize;
+            if is_short && file.grows_beyond(offset + bytes.len() as u64, deadline).await {
+                continue;
+            }
+            self.kernel_pages.read(file.inode, offset, &bytes, as_of);
+            self.watch_pages(file, foreign);
+            return Ok(bytes);
+        }
     }
 
     /// If another mount has cut the file, checks that this mount's own writes are still there
@@ -313,7 +336,7 @@ impl Mount {
     }
 
     async fn fetch_part(&self, file: &FileState, part: Part, deadline: Instant) -> Result<Vec<u8>> {
-        let _room = super::waiting::timeout(deadline, self.in_flight.acquire_many(part.length as u32), || {
+        let room = super::waiting::timeout(deadline, self.in_flight.acquire_many(part.length as u32), || {
             format!("read of inode {}: the requests before it have not finished", file.inode)
         })
         .await?;
@@ -331,6 +354,12 @@ impl Mount {
                 deadline,
             )
             .await?;
+        drop(room);
+        let from = part.offset - first * BLOCK_SIZE_BYTES;
+        if runs.iter().map(BlockRun::data_size_bytes).sum::<usize>() < from + part.length {
+            // Another mount may have truncated the file since its length was known.
+            self.look_for_changes(file, deadline).await;
+        }
         // The session may have ended while the read waited. A removed file is purged then, and
         // what is missing of it would look like holes.
         self.check_lease(file).await?;
@@ -340,7 +369,6 @@ impl Mount {
             // it.
             file.inner.lock().unvouched += 1;
         }
-        let from = part.offset - first * BLOCK_SIZE_BYTES;
         plain.truncate(from + part.length);
         if from > 0 {
             plain.drain(..from);

@@ -53,6 +53,8 @@ pub(crate) enum Reason {
     },
     #[error("inode {0}: another mount is about to change its length")]
     LengthChanges(InodeId),
+    #[error("inode {0} was truncated again during every attempt to read it")]
+    CutWhileRead(InodeId),
     #[error("inode {0}: another mount does not finish truncating it")]
     TruncateEndless(InodeId),
     #[error("fallocate of inode {0}: the file keeps changing")]
@@ -148,6 +150,7 @@ impl dfs_common::Reason for Reason {
             Self::Closing => ErrorCode::Cancelled,
             Self::Truncating(_) | Self::WrittenBeyondEnd { .. } => ErrorCode::StaleCut,
             Self::LengthChanges(_)
+            | Self::CutWhileRead(_)
             | Self::TruncateEndless(_)
             | Self::PunchOvertaken(_)
             | Self::RewriteOvertaken(_)

@@ -4,15 +4,20 @@
 //! result.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_common::{ChainId, ChunkIndex, DataId, InodeId, Layout, Level, Result, RoutingTable, SessionId, VolumeId};
 use dfs_crypto::block::BlockCipher;
 use dfs_file::state::FileCore;
 use parking_lot::Mutex;
 use tokio::sync::{MutexGuard, RwLock, Semaphore, watch};
+use tokio::time::Instant;
 
 use super::reason::Reason;
 use crate::locks::lockers::Lockers;
+
+/// How long a read at the end of a file waits for writes to it. They may be waiting for a leader.
+const WRITES_IN_PROGRESS: Duration = Duration::from_millis(100);
 
 /// The right to buffer one write.
 pub(crate) enum Cover<'a> {
@@ -81,6 +86,14 @@ impl FileState {
             level: self.read_level,
             session: self.session,
         }
+    }
+
+    /// Whether the file is longer than `end` once the writes in progress have been added. `false`
+    /// after the deadline.
+    pub(super) async fn grows_beyond(&self, end: u64, deadline: Instant) -> bool {
+        let until = deadline.min(Instant::now() + WRITES_IN_PROGRESS);
+        let _alone = tokio::time::timeout_at(until, self.gate.write()).await;
+        self.inner.lock().length() > end && Instant::now() < deadline
     }
 
     pub(crate) fn tick(&self) {

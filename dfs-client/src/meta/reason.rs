@@ -40,6 +40,8 @@ pub(super) enum Reason {
     AlreadyWanted,
     #[error("the metadata group grants no leases to this mount at present")]
     NoLeases,
+    #[error("other mounts have not given up inode {0} in time; `dfs lease list PATH` names them")]
+    LeaseKept(InodeId),
     #[error("inode {0} cannot be opened: this mount has {MAX_OPEN_INODES} inodes open already")]
     TooManyOpen(InodeId),
     #[error("too many changes of this mount are unanswered; the metadata group is slow or unreachable")]
@@ -65,6 +67,7 @@ impl dfs_common::Reason for Reason {
             Self::NoLeader { .. }
             | Self::NotRenewed(_)
             | Self::NoLeases
+            | Self::LeaseKept(_)
             | Self::TooManyUnanswered
             | Self::Blocked(_)
             | Self::NotTaken => ErrorCode::Timeout,

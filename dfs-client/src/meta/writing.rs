@@ -9,7 +9,7 @@ use dfs_common::wire::lease::{
     GrantNumber, GrantOrder, LeaseRun, Recalls, WRITE_LEASES_TOGETHER, WriteGrant, WriteLeaseRequest,
 };
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{InodeId, Result};
+use dfs_common::{Error, ErrorCode, InodeId, Result};
 use dfs_lease::RunHeard;
 use tokio::time::Instant;
 
@@ -129,8 +129,15 @@ impl Session {
                     wanted: inodes.to_vec(),
                     returned: Vec::new(),
                 });
-                let what = || format!("write lease on inode {}", inodes.first().copied().unwrap_or_default());
-                match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
+                let first = inodes.first().copied().unwrap_or_default();
+                let what = || format!("write lease on inode {first}");
+                let answer = self.leader.ask(&request, deadline, Duration::ZERO, &what).await;
+                // A leader that renews this mount's leases is not the one that fails to answer.
+                let blame = |error: Error| match error.code {
+                    ErrorCode::Timeout if self.now_ms() < self.leases.until_ms() => Reason::LeaseKept(first).into(),
+                    _ => error,
+                };
+                match answer.map_err(blame)? {
                     MetaResponse::WriteLease(Some(grant)) => {
                         let mut inner = self.leases.inner.lock();
                         if inner.cache.position().0 == run && inner.joining.is_none() {

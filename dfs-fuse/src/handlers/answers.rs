@@ -1,15 +1,17 @@
 //! Answers with attributes, and for how long the kernel may keep them.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dfs_client::{Client, OpenMode, Showing};
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::{FileHandleId, InodeId, ValidName};
 use fuser::{Errno, FileHandle, Generation, ReplyAttr, ReplyCreate, ReplyEntry};
+use parking_lot::Mutex;
 
 use crate::convert::{self, file_attr};
 use crate::directory::Directories;
+use crate::moved::{self, Place, ShownNames, Verdict};
 use crate::privileges::PrivilegedFiles;
 use crate::stat::StatReply;
 
@@ -35,6 +37,7 @@ pub(super) struct Answers {
     pub(super) client: Client,
     pub(super) directories: Arc<Directories>,
     pub(super) privileged: Arc<PrivilegedFiles>,
+    pub(super) names: Arc<Mutex<ShownNames>>,
 }
 
 impl Answers {
@@ -43,21 +46,37 @@ impl Answers {
             client,
             directories: Arc::default(),
             privileged: Arc::default(),
+            names: Arc::new(Mutex::new(ShownNames::new(Instant::now()))),
         }
     }
 
     pub(super) fn entry(&self, reply: ReplyEntry, parent: InodeId, name: &ValidName, attributes: &Attributes) {
+        self.names.lock().show(Instant::now(), (parent, name), attributes.inode);
+        self.send_entry(reply, (parent, name), attributes);
+    }
+
+    fn send_entry(&self, reply: ReplyEntry, place: Place<'_>, attributes: &Attributes) {
         self.note(attributes);
-        self.show(Some((parent, name)), attributes, |ttl| {
+        self.show(Some(place), attributes, |ttl| {
             reply.entry(&ttl, &file_attr(attributes), GENERATION);
         });
     }
 
     /// Answers a lookup.
-    pub(super) fn found(&self, reply: ReplyEntry, parent: InodeId, name: &ValidName, found: Result<Attributes, Errno>) {
+    pub(super) fn found(&self, reply: ReplyEntry, thread: u32, place: Place<'_>, found: Result<Attributes, Errno>) {
+        let (parent, name) = place;
+        let has_moved = |inode| self.names.lock().has_moved(Instant::now(), thread, place, inode);
         match found {
+            Ok(attributes) if has_moved(attributes.inode) && moved::is_renaming(thread) => {
+                let verdict = self.names.lock().moved(thread, place);
+                match verdict {
+                    Verdict::Show => self.send_entry(reply, place, &attributes),
+                    Verdict::Restart => reply.error(Errno::ESTALE),
+                }
+            }
             Ok(attributes) => self.entry(reply, parent, name, &attributes),
             Err(Errno::ENOENT) => {
+                self.names.lock().missing(thread, place);
                 let mut showing = self.client.showing();
                 // Inode 0 is the answer that the kernel may keep.
                 let nothing = convert::dot_attr(InodeId(0));

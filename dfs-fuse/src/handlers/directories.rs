@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use dfs_common::InodeId;
 use fuser::{
@@ -85,7 +85,7 @@ impl Handlers {
                     let _ = reply.add(attr.ino, *offset, name, &Duration::ZERO, &attr, GENERATION);
                 }
                 let mut showing = answers.client.showing();
-                let mut longest = Duration::ZERO;
+                let (now, mut longest) = (Instant::now(), Duration::ZERO);
                 for entry in listing.entries() {
                     let (name, attributes) = (&entry.name, &entry.attributes);
                     answers.client.shows(attributes);
@@ -107,6 +107,7 @@ impl Handlers {
                     ) {
                         break;
                     }
+                    answers.names.lock().show(now, (inode, name), attributes.inode);
                 }
                 if offset > 0 && !longest.is_zero() {
                     answers.directories.note_listed(inode, longest);

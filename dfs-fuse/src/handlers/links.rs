@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Instant;
 
 use dfs_common::wire::namespace::{Caller, FileKind};
 use dfs_common::{ErrorCode, InodeId, Result, ValidName};
@@ -33,7 +34,7 @@ impl Handlers {
         };
         if let Some(known) = client.known_entry(parent, &name) {
             Count::CacheHits.add(1);
-            let answer = |found| self.answers.found(reply, parent, &name, found);
+            let answer = |found| self.answers.found(reply, subject.thread(), (parent, &name), found);
             return self.requests.answered(subject, known, answer);
         }
         Count::CacheMisses.add(1);
@@ -44,8 +45,9 @@ impl Handlers {
             recent.remember(subject.thread(), &attributes, asked);
             Ok(attributes)
         };
-        self.requests
-            .serve(subject, work, move |found| answers.found(reply, parent, &name, found));
+        self.requests.serve(subject, work, move |found| {
+            answers.found(reply, subject.thread(), (parent, &name), found);
+        });
     }
 
     /// The kernel looks up `.` and `..` only for inodes that it has forgotten, such as those of NFS
@@ -126,7 +128,13 @@ impl Handlers {
         let (client, answers) = (self.client.clone(), self.answers.clone());
         let caller = convert::caller(request);
         let subject = Subject::changing(request, Operation::Link, inode);
-        let work = async move { client.link(caller, inode, parent, &name?).await };
+        let names = Arc::clone(&answers.names);
+        let work = async move {
+            let name = name?;
+            let attributes = client.link(caller, inode, parent, &name).await?;
+            names.lock().show(Instant::now(), (parent, &name), inode);
+            Ok(attributes)
+        };
         self.requests.serve(subject, work, move |result| match result {
             Ok(attributes) => answers.entry_once(reply, &attributes),
             Err(errno) => reply.error(errno),
@@ -136,6 +144,7 @@ impl Handlers {
     pub(crate) fn unlink(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
         let (client, caller) = (self.client.clone(), convert::caller(request));
         let subject = Subject::changing(request, Operation::Unlink, parent);
+        self.forget_name(parent, &name);
         let work = async move { client.unlink(caller, parent, &name?).await };
         self.serve_empty(subject, reply, work);
     }
@@ -143,8 +152,15 @@ impl Handlers {
     pub(crate) fn rmdir(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
         let (client, caller) = (self.client.clone(), convert::caller(request));
         let subject = Subject::changing(request, Operation::Rmdir, parent);
+        self.forget_name(parent, &name);
         let work = async move { client.rmdir(caller, parent, &name?).await };
         self.serve_empty(subject, reply, work);
+    }
+
+    fn forget_name(&self, parent: InodeId, name: &Result<ValidName>) {
+        if let Ok(name) = name {
+            self.answers.names.lock().forget((parent, name));
+        }
     }
 
     pub(crate) fn rename(
@@ -157,11 +173,16 @@ impl Handlers {
     ) {
         let (client, caller) = (self.client.clone(), convert::caller(request));
         let subject = Subject::changing(request, Operation::Rename, parent);
+        let names = Arc::clone(&self.answers.names);
+        names.lock().looked_up(subject.thread());
         self.serve_empty(subject, reply, async move {
-            let mode = convert::rename_mode(flags)?;
+            let (mode, name, new_name) = (convert::rename_mode(flags)?, name?, new_name?);
             client
-                .rename(caller, parent, &name?, new_parent, &new_name?, mode)
-                .await
+                .rename(caller, parent, &name, new_parent, &new_name, mode)
+                .await?;
+            let (from, to) = ((parent, &name), (new_parent, &new_name));
+            names.lock().renamed(Instant::now(), from, to, mode);
+            Ok(())
         });
     }
 }

@@ -165,13 +165,39 @@ fn fsx_reads_what_it_wrote_with_a_hundred_seeds() {
 
 /// Runs a script of tests/suites on a new cluster. It fails if its programs do.
 fn script(name: &str) {
+    script_with(name, &[]);
+}
+
+fn script_with(name: &str, settings: &[(&str, &str)]) {
     let cluster = DevCluster::up_alone();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites").join(name);
     let mut bash = Command::new("bash");
     bash.args(["-euo", "pipefail"]).arg(script).current_dir(cluster.local());
+    bash.envs(settings.iter().copied());
     bash.env("MOUNT", &cluster.mount).env("DATA", &cluster.data);
     let status = bash.env("DFS", dfs_tests::process::dfs_binary()).status().unwrap();
     assert!(status.success(), "{name}: {status}");
+}
+
+#[test]
+fn of_two_mounts_that_make_the_same_rename_only_one_succeeds() {
+    script_with("two-mounts.sh", &[("CASES", "mail_folders taken_directories")]);
+}
+
+#[test]
+fn a_reader_of_a_growing_file_gets_no_zeros() {
+    script_with("two-mounts.sh", &[("CASES", "followers"), ("ROUNDS", "400")]);
+}
+
+#[test]
+fn a_reader_of_a_file_that_is_truncated_gets_no_zeros() {
+    script_with("two-mounts.sh", &[("CASES", "rewritten"), ("ROUNDS", "100")]);
+}
+
+#[test]
+#[ignore = "long: cargo xtask long posix"]
+fn programs_on_two_mounts_share_files_as_on_one() {
+    script("two-mounts.sh");
 }
 
 #[test]
