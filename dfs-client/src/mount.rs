@@ -290,6 +290,7 @@ impl Mount {
                 inner: Mutex::new(inner),
                 progress: watch::Sender::new(0),
                 gate: RwLock::new(()),
+                page_reads: RwLock::new(()),
                 commit_turn: tokio::sync::Mutex::new(()),
                 lease_turn: tokio::sync::Mutex::new(()),
                 in_flight: Semaphore::new(self.bounds.file_in_flight_bytes),

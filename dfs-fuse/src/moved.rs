@@ -1,4 +1,4 @@
-//! Keeps the kernel from answering a rename by itself when another mount has just made the same one.
+//! Keeps the kernel from answering a rename by itself when another mount has just made it.
 //!
 //! The kernel looks up the old name and then the new one. If both lead to one inode, it takes them
 //! for hard links and returns success without a request. So if another mount renames the file

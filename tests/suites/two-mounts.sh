@@ -5,8 +5,8 @@ mkdir other
 trap 'umount -l other' EXIT
 export GIT_CONFIG_GLOBAL=/dev/null GIT_{AUTHOR,COMMITTER}_{NAME=test,EMAIL=test@localhost}
 python3 - "$MOUNT" "$PWD/other" ${CASES:-} << 'PYTHON'
-import contextlib, errno, fcntl, mailbox, multiprocessing, os, random, signal, subprocess
-import sys, time
+import contextlib, errno, fcntl, mailbox, mmap, multiprocessing, os, random, signal
+import subprocess, sys, time
 
 mounts, wanted = sys.argv[1:3], sys.argv[3:]
 ROUNDS = int(os.environ.get("ROUNDS", 40))
@@ -301,8 +301,7 @@ def followers(name):
         assert sorted(found.decode().splitlines()) == lines(2)
     together(name, log, follow)
 
-@case
-def rewritten(name):
+def rewritten(name, flags):
     """A file that is truncated and written again never has zeros, whenever it is read."""
     write("file", "")
     def rewrite(number):
@@ -310,10 +309,21 @@ def rewritten(name):
             write("file", "x" * random.randrange(10_000))
         write(f"end-{number}", "")
     def load(number):
+        buffer = mmap.mmap(-1, 16384, mmap.MAP_PRIVATE)
         while not os.path.exists("end-0"):
-            found = read("file")
-            assert set(found) <= {"x"}, (number, len(found), found.index("\0"), found.count("\0"))
+            file = os.open("file", os.O_RDONLY | flags)
+            found = buffer[:os.readv(file, [buffer])]
+            os.close(file)
+            assert 0 not in found, (number, len(found), found.index(0), found.count(0))
     together(name, rewrite, load)
+
+@case
+def rewritten_direct(name):
+    rewritten(name, os.O_DIRECT)
+
+@case
+def rewritten_cached(name):
+    rewritten(name, 0)
 
 @case
 def records(name):

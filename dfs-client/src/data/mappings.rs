@@ -30,6 +30,9 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// answer from the leader, which waits for this recall.
 const DROP_PATIENCE: Duration = Duration::from_millis(10);
 
+/// How long a check waits for a moment without reads before it has the pages dropped.
+const READS_PATIENCE: Duration = Duration::from_millis(100);
+
 /// When leases are lost, this many open files are checked.
 const CHECKED_TOGETHER: usize = 1_024;
 
@@ -99,6 +102,7 @@ impl Mount {
             }
             let now = file.inner.lock().foreign;
             if now != foreign {
+                outwait_page_reads(file).await;
                 self.drop_pages(vec![Arc::clone(file)]).await;
                 foreign = now;
                 checks.reset();
@@ -200,5 +204,14 @@ impl Mount {
             }
         };
         let _ = tokio::time::timeout(DROP_PATIENCE, all).await;
+    }
+}
+
+/// A read that is cut short by a truncation tells the kernel the new length. The kernel ignores
+/// that if it was told to drop pages during the read, and shows zeros up to the old length.
+async fn outwait_page_reads(file: &FileState) {
+    let until = Instant::now() + READS_PATIENCE;
+    while file.page_reads.try_write().is_err() && Instant::now() < until {
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }

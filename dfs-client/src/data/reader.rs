@@ -139,6 +139,7 @@ impl Mount {
         deadline: Instant,
     ) -> Result<Bytes> {
         let file = &handle.file;
+        let _reading = file.page_reads.read().await;
         let foreign = self.look_before_read(file, deadline).await;
         loop {
             let as_of = {

@@ -191,7 +191,7 @@ fn a_reader_of_a_growing_file_gets_no_zeros() {
 
 #[test]
 fn a_reader_of_a_file_that_is_truncated_gets_no_zeros() {
-    script_with("two-mounts.sh", &[("CASES", "rewritten"), ("ROUNDS", "100")]);
+    script_with("two-mounts.sh", &[("CASES", "rewritten_direct"), ("ROUNDS", "100")]);
 }
 
 #[test]
