@@ -42,7 +42,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// If there is a leader, such a write waits until the holder must have returned the lease. A write
 /// beyond the end that is made without the lease looks like garbage to the holder.
-const HOLDER_PATIENCE: Duration = WRITE_BACK.saturating_add(RETURN);
+const HOLDER_PATIENCE: Duration = WRITE_BACK.saturating_add(Duration::from_secs(1));
 
 /// For this long after a write did not get the lease in time, other writes to the file do not wait
 /// for the lease.
@@ -80,13 +80,13 @@ impl Mount {
         }
         let last = deadline.min(Instant::now() + HOLDER_PATIENCE);
         loop {
-            let until = deadline.min(Instant::now() + PATIENCE);
-            let error = match self.lease(file, until).await {
+            let until = last.min(Instant::now() + PATIENCE);
+            let error = match self.lease_by(file, until, last).await {
                 Err(error) if error.code != ErrorCode::SessionExpired => error,
                 outcome => return outcome,
             };
             if !self.session.note_leader_away() {
-                if error.code == ErrorCode::Timeout && until < last {
+                if error.code == ErrorCode::Timeout && until.max(Instant::now()) < last {
                     continue;
                 }
                 file.inner.lock().lease.waived_until = Some(Instant::now().into_std() + WAIVED);
@@ -98,7 +98,18 @@ impl Mount {
 
     /// Gets the write lease, which is not returned before the result is dropped.
     pub(super) async fn lease<'a>(self: &Arc<Self>, file: &'a Arc<FileState>, deadline: Instant) -> Result<Cover<'a>> {
-        let turn = timeout(deadline, file.lease_turn.lock(), || {
+        self.lease_by(file, deadline, deadline).await
+    }
+
+    /// Like [`Mount::lease`], if the lease is granted by `granted`. What follows the grant has
+    /// until the deadline: a cut that is given up halfway costs the next attempt two seconds.
+    async fn lease_by<'a>(
+        self: &Arc<Self>,
+        file: &'a Arc<FileState>,
+        granted: Instant,
+        deadline: Instant,
+    ) -> Result<Cover<'a>> {
+        let turn = timeout(granted, file.lease_turn.lock(), || {
             format!(
                 "write to inode {}: another request for its lease has not finished",
                 file.inode
@@ -106,7 +117,7 @@ impl Mount {
         })
         .await?;
         if !self.may_buffer(file) {
-            let Some(grant) = self.regain(file, deadline).await? else {
+            let Some(grant) = self.regain(file, granted, deadline).await? else {
                 return Ok(Cover::Waived);
             };
             // Lost writes that are still in flight count towards the file's length, so wait for
@@ -153,7 +164,7 @@ impl Mount {
             self.check_session(file)?;
             tokio::select! {
                 biased;
-                _turn = file.lease_turn.lock() => match self.regain(file, self.deadline()).await {
+                _turn = file.lease_turn.lock() => match self.regain(file, self.deadline(), self.deadline()).await {
                     Ok(_) if is_lost(file, slab) => return Err(overtaken(file)),
                     Ok(_) => return Ok(()),
                     Err(error) if !self.session.is_leased() => return Err(error),
@@ -169,7 +180,12 @@ impl Mount {
     /// Gets the write lease and the present attributes. If this mount still has unsent or
     /// unreported writes that an earlier lease covered, finds out what became of them. `None` if
     /// the group grants no leases. The caller must have the lease turn.
-    async fn regain(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<Option<WriteGrant>> {
+    async fn regain(
+        self: &Arc<Self>,
+        file: &Arc<FileState>,
+        granted: Instant,
+        deadline: Instant,
+    ) -> Result<Option<WriteGrant>> {
         loop {
             // Leases belong to the mount's present session, which must not get them for an earlier
             // one.
@@ -178,7 +194,7 @@ impl Mount {
                 let inner = file.inner.lock();
                 inner.lease.alone.is_none() || (inner.dirty.is_empty() && inner.kept.uncommitted_end() == 0)
             };
-            let Some(grant) = self.session.lease_to_write(&[file.inode], deadline).await? else {
+            let Some(grant) = self.session.lease_to_write(&[file.inode], granted).await? else {
                 return Ok(None);
             };
             self.check_session(file)?;

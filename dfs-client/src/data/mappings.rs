@@ -103,6 +103,10 @@ impl Mount {
             let now = file.inner.lock().foreign;
             if now != foreign {
                 outwait_page_reads(file).await;
+                // The next open checks the pages, and may have begun to read under another state.
+                if file.inner.lock().opens == 0 {
+                    return;
+                }
                 self.drop_pages(vec![Arc::clone(file)]).await;
                 foreign = now;
                 checks.reset();
