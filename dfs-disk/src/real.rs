@@ -73,12 +73,17 @@ const FLOOR_MAX_BYTES: u64 = 4 << 30;
 
 /// Bytes that may still be taken from the file system of `directory`.
 pub fn usable_bytes(directory: &Path) -> io::Result<u64> {
+    Ok(above_floor(directory)?.unwrap_or(0))
+}
+
+/// Free bytes beyond those that are left to other programs; `None` if some of those are taken.
+fn above_floor(directory: &Path) -> io::Result<Option<u64>> {
     let stat = rustix::fs::statvfs(directory)?;
     let total = stat.f_blocks.saturating_mul(stat.f_frsize);
     let floor = (total / FLOOR_FRACTION)
         .clamp(FLOOR_MIN_BYTES, FLOOR_MAX_BYTES)
         .min(total / 4);
-    Ok(stat.f_bavail.saturating_mul(stat.f_frsize).saturating_sub(floor))
+    Ok(stat.f_bavail.saturating_mul(stat.f_frsize).checked_sub(floor))
 }
 
 fn sync_directory(path: &Path) -> io::Result<()> {
@@ -95,7 +100,7 @@ impl Disk for RealDisk {
             let mut options = OpenOptions::new();
             options.read(true).write(true).create(true).truncate(true).open(&path)
         })?;
-        let reserved = reserve(&file, size_bytes).and_then(|()| self.handle.sync_all());
+        let reserved = reserve(&self.directory, &file, size_bytes).and_then(|()| self.handle.sync_all());
         if let Err(error) = reserved {
             // Report the first error. If the file cannot be removed, the next start finds and
             // reuses it.
@@ -153,8 +158,13 @@ impl Disk for RealDisk {
     }
 }
 
-fn reserve(file: &File, size_bytes: u64) -> io::Result<()> {
+fn reserve(directory: &Path, file: &File, size_bytes: u64) -> io::Result<()> {
     rustix::fs::fallocate(file, FallocateFlags::empty(), 0, size_bytes)?;
+    // Another node on this file system may have counted on the same room. That is not rare: the
+    // replicas of a chain need their next segments at the same moment.
+    if above_floor(directory)?.is_none() {
+        return Err(io::ErrorKind::StorageFull.into());
+    }
     // fdatasync of the contents can be relied upon only once size and extents are on the medium.
     file.sync_all()
 }

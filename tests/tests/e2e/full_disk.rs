@@ -3,9 +3,11 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Barrier;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use dfs_disk::{Disk, RealDisk};
 use dfs_tests::{DevCluster, LoopDisk, run_in, shell};
 use rustix::fs::statvfs;
 
@@ -94,6 +96,43 @@ fn df_follows_the_disk(cluster: &DevCluster) {
     wait_for("taken by others", &|free| free + 900 < before);
     fs::remove_file(others).unwrap();
     wait_for("given back", &|free| free + 100 > before);
+}
+
+/// Replicas need their next segments at the same moment. If each only measured the disk first,
+/// together they would take the room that is left to the metadata servers.
+#[test]
+fn nodes_that_grow_at_the_same_moment_leave_room_for_other_programs() {
+    const SEGMENT_BYTES: u64 = 64 << 20;
+    const LEFT_BYTES: u64 = 128 << 20;
+    let scratch = tempfile::tempdir_in("/dev/shm").unwrap();
+    let at = scratch.path().join("disk");
+    fs::create_dir(&at).unwrap();
+    let _disk = LoopDisk::create(&scratch.path().join("disk.img"), &at, "ext4", 700);
+    let free = || statvfs(&at).map(|of| of.f_bavail * of.f_frsize).unwrap();
+    let nodes = ["1", "2", "3"].map(|name| RealDisk::open(at.join(name)).unwrap());
+    // There is room for one segment, and not for two.
+    let others = free() - LEFT_BYTES - SEGMENT_BYTES * 3 / 2;
+    shell(&format!("fallocate -l {others} {}", at.join("others").display()));
+    nodes[0].create("segment", SEGMENT_BYTES).unwrap();
+    nodes[0].remove("segment").unwrap();
+
+    let together = &Barrier::new(nodes.len());
+    for round in 0..300 {
+        thread::scope(|scope| {
+            for node in &nodes {
+                scope.spawn(move || {
+                    together.wait();
+                    if let Err(error) = node.create("segment", SEGMENT_BYTES) {
+                        assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
+                    }
+                });
+            }
+        });
+        assert!(free() >= LEFT_BYTES, "{} MiB are left in round {round}", free() >> 20);
+        for node in &nodes {
+            node.remove_if_there("segment").unwrap();
+        }
+    }
 }
 
 /// The metadata servers use the same small disk, and keep working.
