@@ -18,8 +18,8 @@ use dfs_common::wire::namespace::{
 use dfs_common::wire::storage::{MutateRequest, Mutation, StorageRequest, StorageResponse};
 use dfs_common::{
     BlockIndex, Capability, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, CutKind, DataId, Epoch, ErrorCode,
-    Hold, HoldEpoch, InodeId, Level, NodeName, PolicyChange, RequestId, Role, RoutingVersion, SequenceNumber,
-    SessionId, StorageId, User, UserId, ValidName, layout,
+    Hold, HoldEpoch, InodeId, Level, NodeName, PolicyChange, RequestId, Role, RoutingTable, RoutingVersion,
+    SequenceNumber, SessionId, StorageId, User, UserId, ValidName, layout,
 };
 use dfs_crypto::{CertificateAuthority, Credentials};
 use dfs_net::{Endpoint, NetError, Peer};
@@ -27,6 +27,9 @@ use dfs_tests::attack::Target;
 use dfs_tests::{DevCluster, dfs, shell};
 
 const DEADLINE: Duration = Duration::from_secs(10);
+
+/// The chain to which hostile requests go.
+const CHAIN: ChainId = ChainId(1);
 
 fn mode(path: &Path, mode: u32) {
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
@@ -238,10 +241,23 @@ impl Hostile {
         }
     }
 
-    fn read_blocks(&self, data: DataId, session: SessionId) -> Result<(), ErrorCode> {
+    fn routing(&self) -> RoutingTable {
+        let known = RoutingVersion(0);
+        match self.meta(&MetaRequest::Routing { known, wait_ms: 0 }) {
+            Ok(MetaResponse::Routing(Some(table))) => table,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// The present epoch of [`CHAIN`]. It rises whenever a member stalls, as on a busy machine.
+    fn epoch(&self) -> Epoch {
+        self.routing().chains[&CHAIN].epoch
+    }
+
+    fn read_blocks(&self, epoch: Epoch, data: DataId, session: SessionId) -> Result<(), ErrorCode> {
         let request = StorageRequest::Read {
-            chain: ChainId(1),
-            epoch: Epoch(1),
+            chain: CHAIN,
+            epoch,
             chunk: ChunkId::new(data, ChunkIndex(0)),
             first: BlockIndex(0),
             blocks: 1,
@@ -565,10 +581,14 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         panic!("{own:?}")
     };
     it.storage(&StorageRequest::Present(vec![own]), &[]).unwrap();
-    it.read_blocks(own.data, me).expect("a capability counts");
-    done.push(("read blocks", it.read_blocks(data, me)));
-    done.push(("read them in a host's session", it.read_blocks(data, host)));
-    done.push(("read them in nobody's session", it.read_blocks(data, SessionId::SYSTEM)));
+    let epoch = it.epoch();
+    it.read_blocks(epoch, own.data, me).expect("a capability counts");
+    done.push(("read blocks", it.read_blocks(epoch, data, me)));
+    done.push(("read them in a host's session", it.read_blocks(epoch, data, host)));
+    done.push((
+        "read them in nobody's session",
+        it.read_blocks(epoch, data, SessionId::SYSTEM),
+    ));
     let forged = [
         Capability { data, ..own },
         Capability { session: host, ..own },
@@ -588,7 +608,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
             it.storage(&StorageRequest::Present(vec![forged]), &[]),
         ));
     }
-    let (chain, epoch, session) = (ChainId(1), Epoch(1), me);
+    let (chain, session) = (CHAIN, me);
     let chunk = ChunkId::new(data, ChunkIndex(0));
     let overwrite = StorageRequest::Mutate(MutateRequest {
         chain,
@@ -685,11 +705,12 @@ fn a_disabled_user_is_refused_everywhere_within_a_second() {
             panic!("{capability:?}")
         };
         it.storage(&StorageRequest::Present(vec![capability]), &[]).unwrap();
-        it.read_blocks(capability.data, it.session)
+        let epoch = it.epoch();
+        it.read_blocks(epoch, capability.data, it.session)
             .expect("a capability counts");
         let begun = Instant::now();
         let _ = cluster.admin(&["user", "disable", "alice"]).expect_ok("user disable");
-        let after = it.read_blocks(capability.data, it.session).unwrap_err();
+        let after = it.read_blocks(epoch, capability.data, it.session).unwrap_err();
         longest = longest.max(begun.elapsed());
         assert!(is_refusal(after) || after == ErrorCode::SessionExpired, "{after:?}");
         let again = it.meta(&MetaRequest::OpenSession { label: String::new() }).unwrap_err();
@@ -740,10 +761,7 @@ fn a_chunk_is_changed_only_through_its_own_chain() {
     let it = Hostile::new(&cluster, &credentials);
     it.get_capability(inode);
     let data = data_of(&cluster, &path);
-    let known = RoutingVersion(0);
-    let Ok(MetaResponse::Routing(Some(table))) = it.meta(&MetaRequest::Routing { known, wait_ms: 0 }) else {
-        panic!("no routing table")
-    };
+    let table = it.routing();
     for index in [0, 1, 500].map(ChunkIndex) {
         let chunk = ChunkId::new(data, index);
         let right = layout::chain_of(&table, chunk).unwrap();
