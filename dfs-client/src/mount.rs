@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead};
-use dfs_common::{ChainId, FileHandleId, InodeId, Level, Result};
+use dfs_common::{ChainId, FileHandleId, InodeId, Level, Result, SessionId};
 use dfs_crypto::nonce::NonceSource;
 use dfs_file::background::Background;
 use dfs_file::budget::Budget;
@@ -35,6 +35,10 @@ use crate::programs::Programs;
 
 /// Files remembered after their last close: what the kernel may keep, and which chains need a sync.
 const REMEMBERED: NonZeroUsize = NonZeroUsize::new(65_536).unwrap();
+
+/// Written files whose attributes are remembered after their last close. An answer of the group can
+/// hide a write only if more closes than this overtake it.
+const JUST_WRITTEN: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
 
 /// Most files whose pages are dropped at the same time. Each occupies a thread.
 const DROPS_TOGETHER: usize = 16;
@@ -78,9 +82,21 @@ pub(crate) struct Files {
     pub(crate) open: BTreeMap<InodeId, Arc<FileState>>,
     pub(crate) handles: BTreeMap<FileHandleId, Arc<Handle>>,
     closed: LruCache<InodeId, Closed>,
+    /// The last attributes of written files that nobody has open, and the session that wrote them.
+    just_written: LruCache<InodeId, (SessionId, Attributes)>,
     next_handle: u64,
     /// The value of `Session::untrue` at the last [`Mount::forget_foreseen`].
     untrue: u64,
+}
+
+impl Files {
+    /// What replaces an answer that the group gave before the last commit of a file, and that
+    /// arrives after the file was closed.
+    fn newer_than(&self, answer: &Attributes, session: SessionId) -> Option<&Attributes> {
+        let (writer, last) = self.just_written.peek(&answer.inode)?;
+        // The group shows 0 to a user who may no longer see the file's attributes.
+        (*writer == session && (1..last.change).contains(&answer.change)).then_some(last)
+    }
 }
 
 /// What is remembered of a file that nobody has open.
@@ -187,6 +203,7 @@ impl Mount {
                 open: BTreeMap::new(),
                 handles: BTreeMap::new(),
                 closed: LruCache::new(REMEMBERED),
+                just_written: LruCache::new(JUST_WRITTEN),
                 next_handle: 1,
                 untrue: 0,
             }),
@@ -231,15 +248,20 @@ impl Mount {
             self.session.keys.note_volume(&attributes);
             return attributes;
         }
-        match self.open_file(attributes.inode) {
-            Some(file) => {
-                let mut inner = file.inner.lock();
-                inner.learn(&attributes);
-                inner.watch.looked_ms = self.now_ms();
-                inner.view(&attributes)
-            }
-            None => attributes,
-        }
+        let (session, untrue) = (self.session.id(), self.session.untrue());
+        let files = self.files.lock();
+        let Some(file) = files.open.get(&attributes.inode).cloned() else {
+            // What was remembered before a change had another outcome may never have happened.
+            let newer = files
+                .newer_than(&attributes, session)
+                .filter(|_| files.untrue == untrue);
+            return newer.cloned().unwrap_or(attributes);
+        };
+        drop(files);
+        let mut inner = file.inner.lock();
+        inner.learn(&attributes);
+        inner.watch.looked_ms = self.now_ms();
+        inner.view(&attributes)
     }
 
     /// Opens an inode whose attributes are fresh. `session.hold` must have been called before they
@@ -269,7 +291,8 @@ impl Mount {
         } else {
             let closed = files.closed.pop(&inode);
             let own_change = closed.as_ref().and_then(|closed| closed.own_change);
-            let mut inner = FileCore::new(attributes.clone(), &data.layout, own_change);
+            let newest = files.newer_than(attributes, session).unwrap_or(attributes);
+            let mut inner = FileCore::new(newest.clone(), &data.layout, own_change);
             if let Some(closed) = closed {
                 inner.unsynced = closed.unsynced;
                 inner.unvouched = u64::from(!closed.foreign_durable);
@@ -368,6 +391,10 @@ impl Mount {
                 unsynced: std::mem::take(&mut inner.unsynced),
             };
             files.closed.put(file.inode, closed);
+            if inner.pending_number > 0 {
+                let last = (file.session, inner.attributes.clone());
+                files.just_written.put(file.inode, last);
+            }
         }
         true
     }
@@ -380,6 +407,7 @@ impl Mount {
         if std::mem::replace(&mut files.untrue, untrue) == untrue {
             return;
         }
+        files.just_written.clear();
         for (_, closed) in &mut files.closed {
             closed.own_change = None;
         }

@@ -6,6 +6,7 @@ mod conflicts;
 mod fake;
 mod files;
 mod harness;
+mod late_answers;
 mod model;
 mod model_regressions;
 mod sharing;
