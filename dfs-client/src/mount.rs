@@ -94,7 +94,7 @@ impl Files {
     /// arrives after the file was closed.
     fn newer_than(&self, answer: &Attributes, session: SessionId) -> Option<&Attributes> {
         let (writer, last) = self.just_written.peek(&answer.inode)?;
-        // The group shows 0 to a user who may no longer see the file's attributes.
+        // In a listing, 0 marks a file that is growing: that says nothing of the answer's age.
         (*writer == session && (1..last.change).contains(&answer.change)).then_some(last)
     }
 }
