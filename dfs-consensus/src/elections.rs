@@ -9,9 +9,9 @@
 //!   silence.
 //!
 //! It first asks the others, and stands only if a majority, itself included, hears no leader
-//! either. (This is Raft's pre-vote, which openraft lacks: a server that is cut off in one
-//! direction must not depose a leader that everybody else hears.) Servers with lower numbers go
-//! first, so that two candidates do not split the votes.
+//! either and has no newer log. (This is Raft's pre-vote, which openraft lacks: a server that is
+//! cut off in one direction must not depose a leader that everybody else hears.) Servers with lower
+//! numbers go first, so that two candidates do not split the votes.
 //!
 //! On slow disks an election takes longer. So a server adds what a vote takes to reach a disk
 //! to the time that it gives each candidate.

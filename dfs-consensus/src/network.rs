@@ -29,8 +29,9 @@ use super::types::{LogId, TypeConfig, Vote};
 pub(super) const KIND_APPEND: u8 = 1;
 pub(super) const KIND_VOTE: u8 = 2;
 pub(super) const KIND_SNAPSHOT_PART: u8 = 3;
-/// Asks whether the sender may stand for election. The answer has the milliseconds until it may
-/// (`None`: a leader is alive) and the wall clock, see `clocks`.
+/// Asks whether the sender may stand for election, and says where its log ends. The answer has the
+/// milliseconds until it may and the wall clock, see `clocks`. `None`: a leader is alive, or the
+/// sender's log is too old to get the receiver's vote.
 pub(super) const KIND_MAY_I_STAND: u8 = 4;
 
 /// Asks whether the receiver is alive. Answered at once, with its wall clock and its report about

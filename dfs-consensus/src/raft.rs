@@ -365,8 +365,11 @@ impl Consensus for RaftConsensus {
             }
             KIND_MAY_I_STAND => {
                 let leads = self.confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS));
+                // A candidate that cannot win would still end the election of one that can. Servers
+                // of earlier versions do not say where their log ends.
+                let is_behind = !body.is_empty() && self.log.state().1 > dfs_common::codec::decode(body)?;
                 let answer = self.elections.lock().may_stand_in_ms(Instant::now());
-                dfs_common::codec::encode(&(answer.filter(|_| !leads), wall_clock()))
+                dfs_common::codec::encode(&(answer.filter(|_| !leads && !is_behind), wall_clock()))
             }
             // This includes everything that this server has acknowledged, or sent as a leader.
             KIND_LOG_END => dfs_common::codec::encode(&self.log.state().1),

@@ -170,15 +170,17 @@ impl Standing {
     }
 
     /// In how many milliseconds a majority, this server included, would vote. `None`: no majority
-    /// would, because servers hear a leader or do not answer.
+    /// would, because servers hear a leader, have a newer log, or do not answer.
     async fn ask_others(&self) -> Option<u32> {
+        let log_end = codec::encode(&self.log.state().1).ok()?;
         let mut asked = JoinSet::new();
         for &member in self.members.iter().filter(|&&member| member != self.me) {
             let (transport, clocks) = (Arc::clone(&self.transport), Arc::clone(&self.clocks));
+            let log_end = log_end.clone();
             asked.spawn(async move {
                 let began = BootInstant::now();
                 let answer = transport
-                    .send(member, KIND_MAY_I_STAND, Vec::new(), ASK_DEADLINE)
+                    .send(member, KIND_MAY_I_STAND, log_end, ASK_DEADLINE)
                     .await
                     .ok()?;
                 let (pause_ms, wall) = codec::decode::<(Option<u32>, Timestamp)>(&answer).ok()?;

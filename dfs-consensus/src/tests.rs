@@ -93,6 +93,8 @@ struct Router {
     servers: Mutex<BTreeMap<MetaId, Arc<RaftConsensus>>>,
     /// Pairs that cannot communicate, in this direction.
     cut: Mutex<BTreeSet<(MetaId, MetaId)>>,
+    /// A server whose requests are lost, while its answers arrive.
+    questions_lost: Mutex<Option<MetaId>>,
 }
 
 struct Wire {
@@ -106,7 +108,7 @@ impl Transport for Wire {
         let away = || dfs_common::Error::new(ErrorCode::Unreachable, format!("meta-{to} is away"));
         let router = &self.router;
         let server = router.servers.lock().get(&to).cloned().ok_or_else(away)?;
-        if router.cut.lock().contains(&(self.from, to)) {
+        if router.cut.lock().contains(&(self.from, to)) || *router.questions_lost.lock() == Some(self.from) {
             return Err(away());
         }
         let answer = tokio::time::timeout(deadline, server.handle(self.from, kind, &body))
@@ -605,6 +607,31 @@ async fn asks_for_vote(of: &RaftConsensus, candidate: MetaId, term: u64) -> bool
         }
         Err(_) => false,
     }
+}
+
+/// On slow disks, two such candidates ended each other's elections for twenty seconds.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_whose_log_is_too_old_to_win_does_not_stand() {
+    let cluster = Cluster::new(50_000, 10_000).await;
+    cluster.propose("all have this").await;
+    cluster.same_everywhere(1).await;
+    cluster.nobody_joins().await;
+    let leader = cluster.leader().await.me();
+    let mut others = (1..=3).map(MetaId).filter(|id| *id != leader);
+    let (behind, ahead) = (others.next().unwrap(), others.next().unwrap());
+    cluster.router.cut.lock().extend([(leader, behind), (ahead, behind)]);
+    cluster.propose("one lacks this").await;
+    cluster.stop(leader).await;
+    // Only the server that cannot win gets answers.
+    *cluster.router.questions_lost.lock() = Some(ahead);
+    cluster.router.cut.lock().clear();
+    let term = || cluster.server(behind).leadership().borrow().term;
+    let before = term();
+    tokio::time::sleep(Duration::from_millis(2 * super::elections::SILENCE_MS)).await;
+    assert_eq!(term(), before, "{behind} stood for election");
+    *cluster.router.questions_lost.lock() = None;
+    assert_eq!(cluster.leader().await.me(), ahead);
+    cluster.close().await;
 }
 
 /// The leader answers reads alone, relying on what the follower answered before its restart.
