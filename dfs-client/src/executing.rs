@@ -9,6 +9,7 @@ use dfs_common::wire::namespace::Attributes;
 use dfs_common::{ErrorCode, InodeId, Result};
 use tokio::time::Instant;
 
+use crate::client::Client;
 use crate::data::reason::Reason;
 use crate::meta::unexpected;
 use crate::mount::Mount;
@@ -23,6 +24,11 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The leader must hear of a program's end, or nobody could write to the file. After this time, the
 /// leader has ended the session of a mount that it cannot hear.
 const END_PATIENCE: Duration = Duration::from_millis(SESSION_LEASE_MS);
+
+/// The kernel reports a program's end in the background, so that may arrive after a request by the
+/// program's parent. It is waited for this long, in these steps.
+const LATE_END: Duration = Duration::from_millis(200);
+const LATE_END_STEP: Duration = Duration::from_millis(2);
 
 /// A program that is about to start. If this is dropped before [`Starting::has_handle`], the
 /// program does not start.
@@ -44,6 +50,24 @@ impl Drop for Starting {
         if !self.has_handle {
             self.mount.program_ends(self.inode);
         }
+    }
+}
+
+impl Client {
+    /// Must be called before an open that truncates without asking for write access. The kernel
+    /// makes its own check only after such an open, when the file is already empty.
+    ///
+    /// # Errors
+    /// `TextBusy` if a program runs from the file on this machine.
+    pub async fn check_not_running_here(&self, inode: InodeId) -> Result<()> {
+        let until = Instant::now() + LATE_END;
+        while self.mount().programs.lock().any_runs(inode) {
+            if Instant::now() >= until {
+                return Err(Reason::ProgramRuns(inode).into());
+            }
+            tokio::time::sleep(LATE_END_STEP).await;
+        }
+        Ok(())
     }
 }
 

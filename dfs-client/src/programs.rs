@@ -44,6 +44,10 @@ impl Programs {
         Some(Run { number, is_over: true })
     }
 
+    pub(crate) fn any_runs(&self, inode: InodeId) -> bool {
+        self.files.contains_key(&inode)
+    }
+
     pub(crate) fn runs(&self, inode: InodeId, run: Run) -> bool {
         self.files
             .get(&inode)

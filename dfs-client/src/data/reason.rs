@@ -22,7 +22,7 @@ pub(crate) enum Reason {
     NoRights(InodeId),
     #[error("the user of this mount may not open inode {0} in this mode; see: dfs acl explain")]
     NotInThisMode(InodeId),
-    #[error("a program runs from inode {0} on another machine; replace the file instead")]
+    #[error("a program runs from inode {0}; replace the file instead")]
     ProgramRuns(InodeId),
     #[error("fallocate of an empty range, or of one that ends beyond the largest offset")]
     NoRange,

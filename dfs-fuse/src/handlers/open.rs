@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dfs_client::{Client, IfExists, OpenMode};
 use dfs_common::wire::namespace::{Attributes, Caller, SetAttributes};
 use dfs_common::{FileHandleId, InodeId, Result, ValidName};
-use fuser::{Errno, FileHandle, FopenFlags, OpenFlags, ReplyCreate, ReplyEmpty, ReplyOpen, Request};
+use fuser::{Errno, FileHandle, FopenFlags, OpenAccMode, OpenFlags, ReplyCreate, ReplyEmpty, ReplyOpen, Request};
 
 use super::Handlers;
 use crate::convert::{self, Creation};
@@ -33,6 +33,9 @@ impl Handlers {
             Subject::reading(request, Operation::Open, inode)
         };
         let work = async move {
+            if mode.truncate && flags.acc_mode() == OpenAccMode::O_RDONLY {
+                client.check_not_running_here(inode).await?;
+            }
             let (attributes, handle, keep_cache) = client.open(inode, mode).await?;
             privileged.opened(&attributes, mode, handle);
             if set_id_bits == SetIdBits::Clear

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use dfs_tests::DevCluster;
 use nix::errno::Errno;
+use nix::fcntl::{OFlag, open};
+use nix::sys::stat::Mode;
 
 /// A running program, which is killed at the end of a test however that ends.
 struct Program(Child);
@@ -68,4 +70,23 @@ fn a_file_is_not_written_to_while_a_program_runs_from_it_anywhere() {
     while write_error(&path(&first)).is_some() {
         assert!(start.elapsed() < Duration::from_secs(1), "nothing runs any more");
     }
+}
+
+/// The kernel refuses this open too, but only after the file system has carried it out.
+#[test]
+fn an_open_for_reading_that_truncates_leaves_a_running_program_whole() {
+    let mut cluster = DevCluster::up();
+    let roots = [cluster.mount.clone(), cluster.mount_again()];
+    let path = roots[0].join("program");
+    let length = fs::copy("/bin/sleep", &path).unwrap();
+    let truncate = |path: &Path| open(path, OFlag::O_RDONLY | OFlag::O_TRUNC, Mode::empty()).map(drop);
+    let program = Program(Command::new(&path).arg("600").spawn().unwrap());
+    for root in &roots {
+        let path = root.join("program");
+        assert_eq!(truncate(&path), Err(Errno::ETXTBSY), "{}", root.display());
+        assert_eq!(fs::metadata(&path).unwrap().len(), length, "{}", root.display());
+    }
+    drop(program);
+    assert_eq!(truncate(&path), Ok(()));
+    assert_eq!(fs::metadata(&path).unwrap().len(), 0);
 }

@@ -70,7 +70,13 @@ fn pjdfstest(program: &Path, cluster: &DevCluster, mount: &Path, patterns: &[&st
         .output()
         .unwrap();
     let text = String::from_utf8_lossy(&found.stdout);
-    assert!(!text.contains("FAILED") && found.status.success(), "{text}");
+    // The list of the cases that passed would hide the others in a shortened log.
+    let others: Vec<&str> = text.lines().filter(|line| !line.ends_with(" ok")).collect();
+    assert!(
+        !text.contains("FAILED") && found.status.success(),
+        "{}",
+        others.join("\n")
+    );
     text.lines().last().unwrap_or_default().to_owned()
 }
 
