@@ -12,7 +12,8 @@ use std::num::NonZeroUsize;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{Grant, LeaseRun, Recalls};
 use dfs_common::wire::namespace::{
-    Attributes, DirectoryEntry, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
+    Attributes, DirectoryEntry, FileKind, ListedName, NAMES_MAX, NamespaceAnswer, NamespaceChange, NamespaceOp,
+    NamespaceRead,
 };
 use dfs_common::{Error, ErrorCode, InodeId, Result, ValidName};
 use lru::LruCache;
@@ -20,6 +21,7 @@ use lru::LruCache;
 use crate::answers::is_certain;
 use crate::listings::{Listings, Page};
 use crate::recent::{Mark, RecentChanges};
+use crate::siblings::{self, Siblings};
 
 /// Maximum number of cached inodes: some 30 MiB with their names.
 const INODES: NonZeroUsize = NonZeroUsize::new(1 << 16).unwrap();
@@ -38,6 +40,8 @@ struct Known {
     link: Option<Vec<u8>>,
     /// A directory's parent.
     parent: Option<InodeId>,
+    /// How far a directory's files have been fetched.
+    siblings: Siblings,
 }
 
 /// A name, or the fact that it does not exist.
@@ -181,8 +185,13 @@ impl NamespaceCache {
                     if may(*parent) {
                         self.put_name(asked, *parent, name, Some(attributes.inode));
                     }
+                    if attributes.kind != FileKind::Directory
+                        && let Some(directory) = self.known.peek_mut(parent)
+                    {
+                        directory.siblings.looked_up();
+                    }
                     if may(attributes.inode) {
-                        self.put(asked, attributes);
+                        self.put_child(asked, *parent, attributes);
                     }
                 }
                 (NamespaceRead::Lookup { parent, name }, Err(error))
@@ -245,7 +254,7 @@ impl NamespaceCache {
                 self.put_name(asked, directory, &entry.name, Some(entry.attributes.inode));
             }
             if is_certain(entry) && may(entry.attributes.inode) {
-                self.put(asked, &entry.attributes);
+                self.put_child(asked, directory, &entry.attributes);
             }
         }
     }
@@ -310,6 +319,10 @@ impl NamespaceCache {
             } else {
                 self.drop_attributes(inode);
             }
+            // The attributes of a directory that was moved do not say where it is now.
+            if let (NamespaceOp::Rename { .. }, Some(known)) = (op, self.known.peek_mut(&inode)) {
+                known.parent = None;
+            }
         }
         let named_now = match answer.change {
             NamespaceChange::Entry { attributes, .. } => Some(Some(attributes.inode)),
@@ -360,6 +373,7 @@ impl NamespaceCache {
                 attributes: None,
                 link: None,
                 parent: None,
+                siblings: Siblings::default(),
             }
         })
     }
@@ -373,6 +387,16 @@ impl NamespaceCache {
         };
         if is_newest {
             self.entry_of(inode).attributes = Some(attributes.clone());
+        }
+    }
+
+    /// Caches what a name in `parent` has led to. Each listing of a directory needs its parent.
+    fn put_child(&mut self, asked: Asked, parent: InodeId, attributes: &Attributes) {
+        self.put(asked, attributes);
+        if attributes.kind == FileKind::Directory
+            && let Some(known) = self.entry(asked, attributes.inode)
+        {
+            known.parent = Some(parent);
         }
     }
 
@@ -440,6 +464,32 @@ impl NamespaceCache {
             | NamespaceRead::Access { .. }
             | NamespaceRead::StatFs { .. } => None,
         }
+    }
+
+    /// A question to send along with a lookup in this directory, so that later lookups need none.
+    ///
+    /// It leaves out subdirectories: a lease on one would slow down another mount that works there.
+    pub fn siblings(&mut self, inode: InodeId) -> Option<NamespaceRead> {
+        let directory = self.known.peek(&inode)?;
+        let (place, mut progress) = ((inode, directory.number), directory.siblings);
+        if !progress.is_due(directory.attributes.as_ref()?) {
+            return None;
+        }
+        let read = if let Some((page, end)) = self.listings.page(place, progress.after, siblings::TOGETHER) {
+            progress.after = page.last().map_or(progress.after, |entry| entry.cookie);
+            progress.is_done = end;
+            let is_cached = |inode| self.known.peek(inode).is_some_and(|known| known.attributes.is_some());
+            let wanted = page
+                .iter()
+                .filter(|entry| entry.kind != FileKind::Directory && !is_cached(&entry.inode));
+            let names: Vec<_> = wanted.map(|entry| entry.name.clone()).collect();
+            (!names.is_empty()).then_some(NamespaceRead::ReadEntries { inode, names })
+        } else {
+            let (cookie, limit) = (self.listings.last_cookie(place), NAMES_MAX as u32);
+            (cookie > 0 || progress.begins_listing()).then_some(NamespaceRead::ReadNames { inode, cookie, limit })
+        };
+        self.known.peek_mut(&inode)?.siblings = progress;
+        read
     }
 
     fn attributes(&mut self, inode: InodeId) -> Option<Attributes> {

@@ -30,6 +30,7 @@ mod grant;
 mod listings;
 mod recent;
 mod shown;
+mod siblings;
 mod table;
 #[cfg(test)]
 mod tests;

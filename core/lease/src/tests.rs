@@ -611,7 +611,7 @@ proptest! {
 }
 
 /// A mount that has joined a run and has a lease on each of these inodes.
-fn join(table: &mut LeaseTable, mount: usize, now_ms: u64, inodes: &[InodeId]) -> RecallQuestion {
+pub(crate) fn join(table: &mut LeaseTable, mount: usize, now_ms: u64, inodes: &[InodeId]) -> RecallQuestion {
     let mut question = RecallQuestion {
         session: session(mount),
         run: LeaseRun::default(),

@@ -84,8 +84,8 @@ impl Session {
             .unwrap_or_else(|| Err(unexpected("a read")))
     }
 
-    /// Returns a question about the next entries if a program looks at those of a directory one
-    /// after the other. The answer will be cached.
+    /// Returns a question about more entries if a program looks at many in one directory. The answer
+    /// will be cached.
     fn look_ahead(&self, reads: &[NamespaceRead]) -> Option<NamespaceRead> {
         let [NamespaceRead::Lookup { parent, name }] = reads else {
             return None;
@@ -94,6 +94,9 @@ impl Session {
         // The files of a held directory arrive with the holds on them.
         if self.ahead.is_held(*parent) || self.ahead.is_paused() || !self.leases.is_on() {
             return None;
+        }
+        if next.is_empty() {
+            return self.leases.inner.lock().cache.siblings(*parent);
         }
         next.retain(|(_, inode)| !self.ahead.is_held(*inode));
         let names: Vec<_> = next.into_iter().map(|(name, _)| name).collect();
