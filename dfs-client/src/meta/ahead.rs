@@ -335,12 +335,6 @@ impl Ahead {
         self.inner.lock().held.attributes(inode).is_some()
     }
 
-    /// Whether this is a held directory whose names are all known.
-    pub(super) fn is_small(&self, directory: InodeId) -> bool {
-        let inner = self.inner.lock();
-        inner.held.attributes(directory).is_some() && inner.held.is_complete(directory)
-    }
-
     /// See [`Held::holds_data`].
     pub(super) fn holds_data(&self, inode: InodeId) -> bool {
         self.inner.lock().held.holds_data(inode)

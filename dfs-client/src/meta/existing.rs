@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use dfs_common::wire::hold::HoldRequest;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{Hold, InodeId, Result};
+use dfs_common::wire::namespace::{NAMES_MAX, NamespaceAnswer, NamespaceOp, NamespaceRead};
+use dfs_common::{Hold, InodeId, Result, ValidName};
 use tokio::time::Instant;
 
 use super::ahead::Ahead;
@@ -96,8 +96,9 @@ impl Session {
         if !may_ask {
             return false;
         }
+        let until = deadline.min(now + ANSWER_TIME);
         let holds_more = is_quiet
-            && match self.ask_to_hold(missing, deadline.min(now + ANSWER_TIME)).await {
+            && match self.ask_to_hold(missing, until).await {
                 Ok(holds_more) => holds_more,
                 Err(error) => {
                     tracing::debug!(%error, "inode {} is not held", missing.directory);
@@ -107,8 +108,53 @@ impl Session {
         tracing::debug!(is_quiet, holds_more, "asked to hold inode {}", missing.directory);
         if !holds_more {
             self.ahead.inner.lock().requests.refuse(missing.directory);
+        } else if let Err(error) = self.learn_names(op, missing.directory, until).await {
+            tracing::debug!(%error, "the names in inode {} stay unknown", missing.directory);
         }
         holds_more
+    }
+
+    /// Asks for all names of a large held directory if that is due, else for the new name of a
+    /// rename.
+    async fn learn_names(&self, op: &NamespaceOp, inode: InodeId, deadline: Instant) -> Result<()> {
+        let unlisted = self.ahead.inner.lock().held.begin_listing(inode);
+        if let Some(unlisted) = unlisted {
+            let (mut all, mut cookie, limit) = (Vec::new(), 0, NAMES_MAX as u32);
+            loop {
+                let read = NamespaceRead::ReadNames { inode, cookie, limit };
+                let NamespaceAnswer::Names { names, end } = self.ask(read, deadline).await? else {
+                    return Err(unexpected("a read"));
+                };
+                let last = names.last().map(|entry| entry.cookie).filter(|_| !end);
+                all.extend(names.into_iter().map(|entry| (entry.name, entry.inode)));
+                let Some(last) = last else { break };
+                cookie = last;
+            }
+            self.ahead.inner.lock().held.listed(unlisted, &all);
+        } else if let NamespaceOp::Rename {
+            new_parent, new_name, ..
+        } = op
+        {
+            let (parent, name) = (*new_parent, new_name.clone());
+            let reads = vec![NamespaceRead::Lookup { parent, name }];
+            if self.ahead.are_unknown(&reads) {
+                // The table learns from the answer.
+                self.read(reads, deadline).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Chooses so many files to hold along with this one. Returns those that this mount can name,
+    /// and how many the leader is to add in the order of the listing.
+    fn choose(&self, directory: InodeId, name: &ValidName, others: u32) -> (Vec<ValidName>, u32) {
+        let not_held = self.ahead.inner.lock().held.not_held(directory, name, others as usize);
+        if let Some(names) = not_held {
+            return (names, 0);
+        }
+        let next = self.next_by_inode(directory, name, others);
+        let others = if next.is_empty() { others } else { 0 };
+        (next, others)
     }
 
     /// Waits until the group knows all changes of a directory that has left the table.
@@ -129,12 +175,7 @@ impl Session {
         let (files, others) = match &missing.file {
             None => (Vec::new(), 0),
             Some((name, others)) => {
-                let next = if self.ahead.is_small(missing.directory) {
-                    Vec::new()
-                } else {
-                    self.next_by_inode(missing.directory, name, *others)
-                };
-                let others = if next.is_empty() { *others } else { 0 };
+                let (next, others) = self.choose(missing.directory, name, *others);
                 (std::iter::once(name.clone()).chain(next).collect(), others)
             }
         };

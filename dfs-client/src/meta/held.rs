@@ -19,6 +19,7 @@ mod directory;
 mod edit;
 mod existing;
 mod filters;
+mod listing;
 mod name_filter;
 mod names;
 mod overlaps;

@@ -365,6 +365,19 @@ impl World {
         }
     }
 
+    /// The mount asks for all names of a directory, and makes a change before the answer arrives.
+    fn list(&mut self, directory: InodeId, meanwhile: Option<&NamespaceOp>) {
+        let Some(unlisted) = self.held.begin_listing(directory) else {
+            return;
+        };
+        self.flush();
+        let names = self.state.names(directory, None, 100).unwrap();
+        if let Some(op) = meanwhile {
+            self.step(ROOT, op);
+        }
+        self.held.listed(unlisted, &names);
+    }
+
     /// Everything in the mount's table must equal the group's answer to this mount.
     fn compare(&mut self) {
         self.flush();
@@ -635,6 +648,7 @@ proptest! {
                     world.hold_for(&self::op(kind, directory, other, number, value));
                 }
                 120..=139 => world.look_up(at, name(number)),
+                140..=149 => world.list(at, (act < 145).then_some(&op)),
                 40..=79 => world.open(world.pick(number, false, anywhere)),
                 80..=99 => world.close(world.pick(number, false, anywhere)),
                 _ => {

@@ -2,13 +2,15 @@
 //! only by its speed.
 
 use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
 use dfs_tests::tree::{difference, fingerprint};
 use dfs_tests::{DevCluster, dfs, shell};
+
+use crate::metrics::metadata_requests;
 
 const FILES: usize = 120;
 
@@ -96,6 +98,24 @@ fn old_directories_are_changed_without_a_round_for_each_change() {
     assert_eq!(wrong, "");
 }
 
+#[test]
+fn files_of_a_small_directory_are_removed_against_the_order_of_its_listing_in_few_rounds() {
+    let mut cluster = DevCluster::up_alone();
+    old_tree(&mut cluster, "old");
+    let directories = fs::read_dir(cluster.mount.join("old")).unwrap();
+    let listed = directories.flat_map(|directory| fs::read_dir(directory.unwrap().path()).unwrap());
+    let files: Vec<_> = listed.map(|entry| entry.unwrap().path()).collect();
+    thread::sleep(Duration::from_secs(1));
+    let before = commands(&cluster);
+    files.iter().rev().for_each(|file| fs::remove_file(file).unwrap());
+    let made = commands(&cluster) - before;
+    assert!(
+        made < files.len() as u64 / 2,
+        "{made} commands for {} files",
+        files.len()
+    );
+}
+
 /// Tools look at the files of a directory of more than 10,000 entries in the order of their inode
 /// numbers, not in that of the listing.
 #[test]
@@ -127,6 +147,43 @@ fn a_large_directory_is_looked_at_and_removed_without_a_request_for_each_file() 
     assert!(!cluster.mount.join("large").exists());
     let made = commands(&cluster) - before;
     assert!(made < LARGE as u64 / 4, "{made} commands for {LARGE} files");
+}
+
+#[test]
+fn files_of_a_large_directory_are_looked_up_and_renamed_in_any_order_without_a_request_for_each() {
+    const LARGE: u32 = 3_000;
+    let mut cluster = DevCluster::up_alone();
+    let maker = cluster.mount_again();
+    let scattered = || (0..LARGE).map(|turn| turn * 1_009 % LARGE);
+    let old = |root: &Path, number: u32| root.join(format!("large/old-{number}"));
+    let new = |root: &Path, number: u32| root.join(format!("large/new-{number}"));
+    fs::create_dir(maker.join("large")).unwrap();
+    let make = |number| File::create_new(old(&maker, number))?.metadata();
+    let inodes: Vec<u64> = (0..LARGE).map(|number| make(number).unwrap().ino()).collect();
+    let _ = dfs(["umount", maker.to_str().unwrap()]).expect_ok("umount");
+    let (first, other) = (cluster.mount.clone(), cluster.mount_again());
+    let in_few_requests = |what: &str, work: &dyn Fn(u32)| {
+        let before = metadata_requests(&cluster);
+        scattered().for_each(work);
+        let made = metadata_requests(&cluster) - before;
+        assert!(made < f64::from(LARGE / 2), "{made} requests to {what} {LARGE} files");
+    };
+    // Nobody is asked for what the maker held by now.
+    thread::sleep(Duration::from_secs(1));
+    in_few_requests("rename", &|number| {
+        fs::rename(old(&first, number), new(&first, number)).unwrap();
+    });
+    in_few_requests("look up", &|number| {
+        let found = fs::metadata(new(&other, number)).unwrap();
+        assert_eq!(found.ino(), inodes[number as usize]);
+    });
+    assert_eq!(fs::read_dir(other.join("large")).unwrap().count(), inodes.len());
+    // What was fetched along with other files is as exact as what was asked for.
+    for number in scattered().skip(2_000).take(20) {
+        fs::set_permissions(new(&first, number), Permissions::from_mode(0o604)).unwrap();
+        assert_eq!(fs::metadata(new(&other, number)).unwrap().mode() & 0o777, 0o604);
+        assert!(!old(&other, number).exists());
+    }
 }
 
 #[test]

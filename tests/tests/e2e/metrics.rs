@@ -109,6 +109,16 @@ fn addresses(cluster: &DevCluster) -> BTreeMap<String, String> {
     rows.map(|row| (text(&row["name"]), text(&row["metrics"]))).collect()
 }
 
+/// How many requests the metadata servers have answered.
+pub(crate) fn metadata_requests(cluster: &DevCluster) -> f64 {
+    let servers = addresses(cluster)
+        .into_iter()
+        .filter(|(name, _)| name.starts_with("meta"));
+    let samples = servers.flat_map(|(_, address)| fetch(&address, CLASSIC).0);
+    let counts = samples.filter(|(name, ..)| name == "dfs_metadata_request_duration_seconds_count");
+    counts.map(|(.., count)| count).sum()
+}
+
 #[test]
 fn every_process_counts_what_programs_do() {
     let cluster = DevCluster::up();

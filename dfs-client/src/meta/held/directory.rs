@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use dfs_common::wire::hold::HELD_TOGETHER;
+use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::{InodeId, ValidName};
 
 /// Files that are held along with the first one that is removed.
@@ -23,14 +24,16 @@ pub(super) struct Existing {
     pub(super) since: u64,
     /// Files that were held together last.
     together: u32,
-    /// How many names of held files have been removed since.
+    /// How many names of held files have been removed or renamed since.
     pub(super) removed: u32,
     /// The table has all files that can be held.
-    has_all: bool,
+    pub(super) has_all: bool,
     /// After a request that did not get its file, this many changes are sent before the next one.
     pause: u32,
     /// Changes that were sent since.
     pub(super) sent: u32,
+    /// Requests that all names and files would have saved; see `listing`.
+    pub(super) round_trips: u64,
 }
 
 /// How a request for a file has ended.
@@ -73,13 +76,14 @@ impl Existing {
             has_all: false,
             pause: 0,
             sent: 0,
+            round_trips: 0,
         }
     }
 
     /// Takes in the answer to a request for a file and others: how many were held.
-    pub(super) fn asked(&mut self, others: u32, together: u32, request: Request) {
+    pub(super) fn asked(&mut self, together: u32, request: Request) {
         (self.together, self.removed, self.sent) = (together, 0, 0);
-        self.has_all = self.absent.is_none() && others as usize >= HELD_TOGETHER - 1;
+        self.round_trips += 1;
         self.pause = match request {
             Request::Useful => 0,
             Request::InVain => (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX),
@@ -90,12 +94,13 @@ impl Existing {
         self.absent.as_ref().map_or(0, BTreeSet::len)
     }
 
-    /// How many files to hold along with the next one. `None`: that one alone is not worth it.
+    /// How many files to hold along with the one that this change needs. `None`: that one alone is
+    /// not worth it.
     ///
     /// A program that changes a second file of a small directory usually continues with the others.
-    /// Those of a large one are held in the order of its listing, as long as they are removed in
-    /// that order.
-    pub(super) fn others(&self) -> Option<u32> {
+    /// Until the table has all names of a large one, its files are held in the order of its
+    /// listing, as long as they are removed in that order.
+    pub(super) fn others(&self, op: &NamespaceOp) -> Option<u32> {
         let all = HELD_TOGETHER as u32 - 1;
         match self.together {
             _ if self.has_all || self.sent < self.pause => None,
@@ -103,7 +108,9 @@ impl Existing {
             _ if self.absent.is_none() => Some(all),
             together if self.removed >= together / 2 => Some((together * 4).min(all)),
             // Those were the wrong ones.
-            together => (self.sent >= together).then_some(OTHERS_MIN),
+            together if self.sent >= together => Some(OTHERS_MIN),
+            // A rename that is sent ends the hold on the directory.
+            _ => matches!(op, NamespaceOp::Rename { .. }).then_some(0),
         }
     }
 }

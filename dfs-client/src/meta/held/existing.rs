@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dfs_common::wire::hold::HeldDirectory;
+use dfs_common::wire::hold::{HELD_TOGETHER, HeldDirectory};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode};
 use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result, ValidName};
 
@@ -36,7 +36,7 @@ impl Held {
                 return None;
             }
             let existing = self.existing.get(&directory).filter(|_| is_held);
-            let others = existing.map_or(Some(OTHERS_MIN), Existing::others);
+            let others = existing.map_or(Some(OTHERS_MIN), |existing| existing.others(op));
             let file = match others {
                 Some(others) if removes => Some((name.clone(), others)),
                 None if is_held => return None,
@@ -69,6 +69,7 @@ impl Held {
     pub(super) fn note_sent(&mut self, directory: InodeId) {
         if let Some(existing) = self.existing.get_mut(&directory) {
             existing.sent = existing.sent.saturating_add(1);
+            existing.round_trips += 1;
         }
     }
 
@@ -79,7 +80,7 @@ impl Held {
         self.inodes.contains_key(&inode) && !self.names_only.contains(&inode)
     }
 
-    /// A held file in this directory was removed here.
+    /// A held file in this directory has lost its name here.
     pub(super) fn note_removed(&mut self, directory: InodeId) {
         if let Some(existing) = self.existing.get_mut(&directory) {
             existing.removed += 1;
@@ -142,13 +143,15 @@ impl Held {
         };
         // A rename of this mount that overlaps with the request may have moved the directory.
         let parent = Some(found.parent).filter(|&parent| self.is_untouched(ticket, &Scope::Children(parent)));
+        let is_small = self.is_small(directory);
         let existing = self
             .existing
             .entry(directory)
             .or_insert_with(|| Existing::new(None, since));
         existing.parent = parent.or(existing.parent);
         if let Some((_, others)) = &missing.file {
-            existing.asked(*others, together, request);
+            existing.asked(together, request);
+            existing.has_all = is_small && *others as usize >= HELD_TOGETHER - 1;
         }
         is_new || together > 0
     }
@@ -193,6 +196,7 @@ impl Held {
     fn begin_names(&mut self, found: &HeldDirectory) {
         let directory = found.directory.inode;
         let before = self.names.get(&directory).cloned().unwrap_or_default();
+        let round_trips = self.existing.get(&directory).map_or(0, |old| old.round_trips);
         self.drop_names(directory);
         for (name, inode) in &before {
             if self.inodes.contains_key(inode) || self.away.contains(inode) {
@@ -204,7 +208,9 @@ impl Held {
         }
         self.unknown += 1;
         let absent = (!found.is_complete).then(BTreeSet::new);
-        self.existing.insert(directory, Existing::new(absent, self.unknown));
+        let mut existing = Existing::new(absent, self.unknown);
+        existing.round_trips = round_trips;
+        self.existing.insert(directory, existing);
     }
 
     fn is_untouched(&self, since: Ticket, scope: &Scope) -> bool {
@@ -300,6 +306,9 @@ impl Held {
         if existing.is_none_or(|existing| existing.since > asked) || !self.is_unknown(read) {
             return;
         }
+        self.existing
+            .entry(*parent)
+            .and_modify(|existing| existing.round_trips += 1);
         match answer {
             Ok(NamespaceAnswer::Attributes(attributes)) => self.insert_name(place, attributes.inode),
             Err(error) if error.code == ErrorCode::NotFound => self.note_absent(place),

@@ -109,6 +109,7 @@ impl Held {
         count_entries(new_directory, i64::from(target.is_none()), setting.now);
         new_directory.nlink -= u32::from(replaces_directory);
         self.remove_name(from);
+        self.note_removed(from.0);
         self.insert_name(to, inode);
         self.outdate_answers(inode);
         touch(self.held_mut(inode)?, setting.now);

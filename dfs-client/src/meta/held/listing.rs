@@ -1,0 +1,87 @@
+//! Gets all names of a large held directory once questions about single names have cost enough.
+//! Programs may then change its files in any order.
+//!
+//! Invariant: a listing is taken in only if the directory's change counter has not moved since
+//! before the listing was asked for. Such a question waits for all changes that are queued.
+
+use std::ops::Bound;
+
+use dfs_common::units::DIRECTORY_ENTRY_BYTES;
+use dfs_common::wire::hold::HELD_TOGETHER;
+use dfs_common::{HoldEpoch, InodeId, ValidName};
+
+use super::Held;
+
+/// A larger directory would take too much of the table.
+const ENTRIES_MAX: u64 = 1 << 14;
+
+/// A round trip costs about as much as listing and holding this many entries.
+const ENTRIES_PER_ROUND_TRIP: u64 = 64;
+
+/// A held directory at the moment before its names are asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Unlisted {
+    directory: InodeId,
+    epoch: HoldEpoch,
+    change: u64,
+}
+
+impl Held {
+    fn count_entries(&self, directory: InodeId) -> Option<u64> {
+        Some(self.inodes.get(&directory)?.length_bytes / DIRECTORY_ENTRY_BYTES)
+    }
+
+    /// Whether one request can hold all files of this held directory.
+    pub(super) fn is_small(&self, directory: InodeId) -> bool {
+        let fits = |entries| entries <= HELD_TOGETHER as u64;
+        self.count_entries(directory).is_some_and(fits) && self.is_complete(directory)
+    }
+
+    /// `Some` if it is time to ask for all names of this directory.
+    pub(crate) fn begin_listing(&mut self, directory: InodeId) -> Option<Unlisted> {
+        let entries = self.count_entries(directory)?;
+        let unlisted = self.unlisted(directory)?;
+        let existing = self.existing.get_mut(&directory)?;
+        if existing.absent.is_none() || entries > ENTRIES_MAX || existing.round_trips < entries / ENTRIES_PER_ROUND_TRIP
+        {
+            return None;
+        }
+        existing.round_trips = 0;
+        Some(unlisted)
+    }
+
+    fn unlisted(&self, directory: InodeId) -> Option<Unlisted> {
+        Some(Unlisted {
+            directory,
+            epoch: self.epoch?,
+            change: self.inodes.get(&directory)?.change,
+        })
+    }
+
+    /// Takes in all names of a directory.
+    pub(crate) fn listed(&mut self, before: Unlisted, names: &[(ValidName, InodeId)]) {
+        let directory = before.directory;
+        if self.unlisted(directory) != Some(before) || self.count_entries(directory) != Some(names.len() as u64) {
+            return;
+        }
+        let Some(existing) = self.existing.get_mut(&directory) else {
+            return;
+        };
+        self.names_count -= existing.count_absent();
+        existing.absent = None;
+        for (name, inode) in names {
+            self.insert_name((directory, name), *inode);
+        }
+    }
+
+    /// Names of files that are not held, if the table has all names. They begin after this one in
+    /// the order in which shells sort them.
+    pub(crate) fn not_held(&self, directory: InodeId, after: &ValidName, most: usize) -> Option<Vec<ValidName>> {
+        let is_listed = self.inodes.contains_key(&directory) && self.is_complete(directory);
+        let names = self.names.get(&directory).filter(|_| is_listed)?;
+        let later = names.range::<ValidName, _>((Bound::Excluded(after), Bound::Unbounded));
+        let others = later.chain(names.range::<ValidName, _>(..after));
+        let others = others.filter(|(_, inode)| !self.inodes.contains_key(inode));
+        Some(others.take(most).map(|(name, _)| name.clone()).collect())
+    }
+}
