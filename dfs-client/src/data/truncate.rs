@@ -348,7 +348,13 @@ impl Mount {
     /// commit turn.
     pub(super) async fn fence(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<bool> {
         self.commit_lengths(file, deadline).await?;
-        self.outwait_cut(file, deadline).await?;
+        self.refresh(file, deadline).await?;
+        // Waiting for a cut in progress would be in vain: its end needs the write lease, which this
+        // mount keeps until it has fenced the file.
+        let cut = file.inner.lock().cut();
+        if cut.is_cutting() && !self.cut_garbage(file, cut, deadline).await? {
+            return Ok(false);
+        }
         let cut = file.inner.lock().cut();
         self.cut_garbage(file, cut, deadline).await
     }

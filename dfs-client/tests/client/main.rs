@@ -10,3 +10,4 @@ mod late_answers;
 mod model;
 mod model_regressions;
 mod sharing;
+mod two_mounts;

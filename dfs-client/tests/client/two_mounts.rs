@@ -1,0 +1,79 @@
+//! What a mount does with files and directories that another mount has left behind.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use dfs_client::{Client, IfExists, OpenMode, SyncScope};
+use dfs_common::wire::lease::LEASE_OVER_MS;
+use dfs_common::wire::namespace::{Caller, RenameMode, SetAttributes};
+use dfs_common::{InodeId, ValidName};
+use tokio::time::Instant;
+
+use crate::harness::cluster::{Cluster, Servers};
+use crate::harness::run::options;
+use crate::harness::wire::{Cable, End, Wire};
+
+const ROOT: Caller = Caller { uid: 0, gid: 0 };
+
+fn name(text: &str) -> ValidName {
+    ValidName::new(text).unwrap()
+}
+
+async fn mount(cluster: &Arc<Cluster>, seed: u64) -> (Client, Arc<Wire>) {
+    let wire = Wire::new(cluster, seed);
+    let client = Client::connect_over(options(seed.to_string()), Arc::new(End(Arc::clone(&wire))));
+    let client = client.await.unwrap();
+    // Its leases begin.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    (client, wire)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_directory_that_the_mount_has_moved_has_its_new_parent() {
+    let cluster = Cluster::start(1, Servers::NEW, false);
+    let ((maker, _), (mover, _)) = (mount(&cluster, 1).await, mount(&cluster, 2).await);
+    let make = async |parent, text| maker.mkdir(ROOT, parent, &name(text), 0o755).await.unwrap().inode;
+    let (from, to) = (make(InodeId::ROOT, "from").await, make(InodeId::ROOT, "to").await);
+    let (moved, child) = (make(from, "child").await, name("child"));
+    mover.lookup(from, &child).await.unwrap();
+    // Inodes that have just been changed are not leased.
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    assert_eq!(mover.lookup(from, &child).await.unwrap().inode, moved);
+    assert_eq!(mover.parent(moved).await.unwrap(), from);
+    let rename = mover.rename(ROOT, from, &child, to, &child, RenameMode::Replace);
+    rename.await.unwrap();
+    assert_eq!(mover.parent(moved).await.unwrap(), to);
+}
+
+/// Reduced from seed 96,029 of the simulator of mounts.
+#[tokio::test(start_paused = true)]
+async fn an_append_does_not_wait_for_the_cut_of_a_mount_that_has_lost_its_lease() {
+    let cluster = Cluster::start(1, Servers::NEW, false);
+    let ((cutter, wire), (writer, _)) = (mount(&cluster, 1).await, mount(&cluster, 2).await);
+    let log = name("log");
+    let made = cutter.create(ROOT, InodeId::ROOT, &log, 0o644, IfExists::Fail);
+    let (file, handle) = made.await.unwrap();
+    cutter.write(handle, 0, Bytes::from_static(b"one two")).await.unwrap();
+    cutter.fsync(handle, SyncScope::All).await.unwrap();
+    let mode = OpenMode {
+        read: true,
+        write: true,
+        append: true,
+        ..OpenMode::default()
+    };
+    let (_, appending, _) = writer.open(file.inode, mode).await.unwrap();
+
+    wire.cut(Cable::Nodes, 60_000);
+    let truncate = cutter.set_attributes(ROOT, file.inode, SetAttributes::default(), Some(4), Some(handle));
+    let ended = tokio::time::timeout(Duration::from_millis(200), truncate).await;
+    assert!(ended.is_err() && cluster.reported_length(file.inode) == Some(4));
+    wire.kill().await;
+
+    let began = Instant::now();
+    writer.write(appending, 0, Bytes::from_static(b"2")).await.unwrap();
+    writer.fsync(appending, SyncScope::All).await.unwrap();
+    let waited = began.elapsed();
+    assert!(waited < Duration::from_millis(LEASE_OVER_MS + 500), "{waited:?}");
+    assert_eq!(writer.read(appending, 0, 100).await.unwrap(), b"one 2"[..]);
+}
