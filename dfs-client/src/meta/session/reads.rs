@@ -84,8 +84,8 @@ impl Session {
             .unwrap_or_else(|| Err(unexpected("a read")))
     }
 
-    /// Returns a question about more entries if a program looks at many in one directory. The answer
-    /// will be cached.
+    /// Returns a question about more entries if a program looks at many in one directory. The
+    /// answer will be cached.
     fn look_ahead(&self, reads: &[NamespaceRead]) -> Option<NamespaceRead> {
         let [NamespaceRead::Lookup { parent, name }] = reads else {
             return None;
