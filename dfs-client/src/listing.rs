@@ -35,7 +35,9 @@ impl Client {
                     names: entries.iter().map(|entry| (&entry.name, entry.attributes.inode)),
                     is_last: end,
                 };
-                self.mount().session.listed(inode, page);
+                let session = &self.mount().session;
+                session.listed(inode, page);
+                session.found(inode, entries.iter().map(|entry| (&entry.name, &entry.attributes)));
                 self.view_all(&mut entries);
                 Ok((entries, end))
             }

@@ -22,9 +22,8 @@ impl Client {
     /// # }
     /// ```
     pub async fn lookup(&self, parent: InodeId, name: &ValidName) -> Result<Attributes> {
-        let name = name.clone();
-        match self.ask(NamespaceRead::Lookup { parent, name }).await? {
-            NamespaceAnswer::Attributes(attributes) => Ok(self.mount().view(attributes)),
+        match self.ask(lookup_of(parent, name)).await? {
+            NamespaceAnswer::Attributes(attributes) => Ok(self.found(parent, name, attributes)),
             _ => Err(mismatch()),
         }
     }
@@ -32,12 +31,16 @@ impl Client {
     /// The answer to [`Client::lookup`], if this mount knows it without asking anybody.
     #[must_use]
     pub fn known_entry(&self, parent: InodeId, name: &ValidName) -> Option<Result<Attributes>> {
-        let name = name.clone();
-        match self.mount().session.known(&NamespaceRead::Lookup { parent, name })? {
-            Ok(NamespaceAnswer::Attributes(attributes)) => Some(Ok(self.mount().view(attributes))),
+        match self.mount().session.known(&lookup_of(parent, name))? {
+            Ok(NamespaceAnswer::Attributes(attributes)) => Some(Ok(self.found(parent, name, attributes))),
             Ok(_) => None,
             Err(error) => Some(Err(error)),
         }
+    }
+
+    fn found(&self, parent: InodeId, name: &ValidName, attributes: Attributes) -> Attributes {
+        self.mount().session.found(parent, [(name, &attributes)]);
+        self.mount().view(attributes)
     }
 
     pub async fn mkdir(
@@ -149,4 +152,9 @@ impl Client {
             _ => Err(mismatch()),
         }
     }
+}
+
+fn lookup_of(parent: InodeId, name: &ValidName) -> NamespaceRead {
+    let name = name.clone();
+    NamespaceRead::Lookup { parent, name }
 }

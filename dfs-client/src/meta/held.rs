@@ -23,6 +23,7 @@ mod listing;
 mod name_filter;
 mod names;
 mod overlaps;
+mod places;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +38,7 @@ use crate::options::IfExists;
 use directory::Existing;
 use name_filter::NameFilter;
 use overlaps::{Overlaps, Scope};
+use places::Places;
 
 pub(crate) use directory::{Known, Missing, Target};
 pub(crate) use overlaps::Ticket;
@@ -156,6 +158,7 @@ pub(crate) struct Held {
     overlaps: Overlaps,
     /// The newest first. They outlast an epoch that ends in order.
     filters: Vec<NameFilter>,
+    places: Places,
 }
 
 impl Held {
@@ -263,6 +266,7 @@ impl Held {
     pub(crate) fn leave(&mut self, op: &NamespaceOp, known: &Known<'_>) -> Departed {
         let departed = self.send_away(op);
         self.drop_nameless(op, known);
+        self.note_edit_sent(op);
         for parent in op.parents() {
             self.drop_inode(parent);
             self.note_sent(parent);
@@ -421,7 +425,10 @@ impl Held {
             return Outcome::NotHere;
         }
         match self.keeping_filters(op, |held| held.make(setting, caller, op)) {
-            Ok(foreseen) => Outcome::Foreseen(Box::new(foreseen)),
+            Ok(foreseen) => {
+                self.note_edit_made(op);
+                Outcome::Foreseen(Box::new(foreseen))
+            }
             Err(outcome) => outcome,
         }
     }

@@ -116,6 +116,20 @@ fn files_of_a_small_directory_are_removed_against_the_order_of_its_listing_in_fe
     );
 }
 
+#[test]
+fn modes_and_owners_of_an_old_tree_are_changed_without_a_round_for_each_file() {
+    let mut cluster = DevCluster::up_alone();
+    old_tree(&mut cluster, "old");
+    let (first, other) = (cluster.mount.join("old"), cluster.mount_again().join("old"));
+    thread::sleep(Duration::from_secs(1));
+    let before = commands(&cluster);
+    shell(&format!("chown -R 7:8 {0} && chmod -R 750 {0}", first.display()));
+    let (made, changes) = (commands(&cluster) - before, 2 * 4 * FILES as u64);
+    assert!(made < changes / 2, "{made} commands for {changes} changes");
+    let seen = shell(&format!("find {} -printf '%U:%G %m\\n' | uniq -c", other.display()));
+    assert_eq!(seen.trim(), format!("{} 7:8 750", 4 * FILES + 5));
+}
+
 /// Tools look at the files of a directory of more than 10,000 entries in the order of their inode
 /// numbers, not in that of the listing.
 #[test]

@@ -6,7 +6,7 @@ use dfs_common::wire::hold::HELD_TOGETHER;
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::{InodeId, ValidName};
 
-/// Files that are held along with the first one that is removed.
+/// Files that are held along with the first one that is changed.
 pub(super) const OTHERS_MIN: u32 = 63;
 
 /// See [`Existing::pause`].
@@ -24,8 +24,8 @@ pub(super) struct Existing {
     pub(super) since: u64,
     /// Files that were held together last.
     together: u32,
-    /// How many names of held files have been removed or renamed since.
-    pub(super) removed: u32,
+    /// How many held files have been changed since.
+    pub(super) used: u32,
     /// The table has all files that can be held.
     pub(super) has_all: bool,
     /// After a request that did not get its file, this many changes are sent before the next one.
@@ -72,7 +72,7 @@ impl Existing {
             parent: None,
             since,
             together: 0,
-            removed: 0,
+            used: 0,
             has_all: false,
             pause: 0,
             sent: 0,
@@ -82,7 +82,7 @@ impl Existing {
 
     /// Takes in the answer to a request for a file and others: how many were held.
     pub(super) fn asked(&mut self, together: u32, request: Request) {
-        (self.together, self.removed, self.sent) = (together, 0, 0);
+        (self.together, self.used, self.sent) = (together, 0, 0);
         self.round_trips += 1;
         self.pause = match request {
             Request::Useful => 0,
@@ -99,14 +99,14 @@ impl Existing {
     ///
     /// A program that changes a second file of a small directory usually continues with the others.
     /// Until the table has all names of a large one, its files are held in the order of its
-    /// listing, as long as they are removed in that order.
+    /// listing, as long as they are changed in that order.
     pub(super) fn others(&self, op: &NamespaceOp) -> Option<u32> {
         let all = HELD_TOGETHER as u32 - 1;
         match self.together {
             _ if self.has_all || self.sent < self.pause => None,
             0 => Some(OTHERS_MIN),
             _ if self.absent.is_none() => Some(all),
-            together if self.removed >= together / 2 => Some((together * 4).min(all)),
+            together if self.used >= together / 2 => Some((together * 4).min(all)),
             // Those were the wrong ones.
             together if self.sent >= together => Some(OTHERS_MIN),
             // A rename that is sent ends the hold on the directory.

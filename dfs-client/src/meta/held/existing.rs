@@ -16,29 +16,30 @@ use super::{Held, Place, Ticket};
 
 impl Held {
     pub(crate) fn missing(&self, op: &NamespaceOp) -> Option<Missing> {
-        let removes = match op {
+        let needs_file = match op {
             NamespaceOp::Create { .. } | NamespaceOp::Mkdir { .. } | NamespaceOp::Symlink { .. } => false,
             NamespaceOp::Unlink { .. }
             | NamespaceOp::Rmdir { .. }
+            | NamespaceOp::SetAttributes { .. }
             | NamespaceOp::Rename {
                 mode: RenameMode::Replace | RenameMode::NoReplace,
                 ..
             } => true,
             _ => return None,
         };
-        op.names().find_map(|(directory, name)| {
+        op.names().chain(self.place_to_hold(op)).find_map(|(directory, name)| {
             let is_held = self.inodes.contains_key(&directory);
             let is_known = match self.find((directory, name)) {
                 Ok(found) => found.is_none_or(|inode| self.inodes.contains_key(&inode)),
                 Err(_) => false,
             };
-            if is_held && (is_known || !removes) {
+            if is_held && (is_known || !needs_file) {
                 return None;
             }
             let existing = self.existing.get(&directory).filter(|_| is_held);
             let others = existing.map_or(Some(OTHERS_MIN), |existing| existing.others(op));
             let file = match others {
-                Some(others) if removes => Some((name.clone(), others)),
+                Some(others) if needs_file => Some((name.clone(), others)),
                 None if is_held => return None,
                 _ => None,
             };
@@ -80,10 +81,10 @@ impl Held {
         self.inodes.contains_key(&inode) && !self.names_only.contains(&inode)
     }
 
-    /// A held file in this directory has lost its name here.
-    pub(super) fn note_removed(&mut self, directory: InodeId) {
+    /// A held file in this directory was changed here.
+    pub(super) fn note_used(&mut self, directory: InodeId) {
         if let Some(existing) = self.existing.get_mut(&directory) {
-            existing.removed += 1;
+            existing.used = existing.used.saturating_add(1);
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::wire::namespace::{ListedName, NamespaceAnswer, NamespaceRead};
+use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, Result, SessionId, ValidName};
 use dfs_lease::Page;
 use dfs_net::BoxFuture;
@@ -133,7 +133,19 @@ impl Session {
         self.statahead.lock().listed(directory, page);
     }
 
-    /// The files after this one that a program will probably remove next.
+    /// A program has found these inodes under these names.
+    pub(crate) fn found<'a>(
+        &self,
+        directory: InodeId,
+        entries: impl IntoIterator<Item = (&'a ValidName, &'a Attributes)>,
+    ) {
+        let held = &mut self.ahead.inner.lock().held;
+        for (name, attributes) in entries {
+            held.found((directory, name), attributes);
+        }
+    }
+
+    /// The files after this one that a program will probably change next.
     pub(in crate::meta) fn next_by_inode(&self, directory: InodeId, name: &ValidName, most: u32) -> Vec<ValidName> {
         self.statahead.lock().next_by_inode(directory, name, most as usize)
     }
