@@ -266,7 +266,9 @@ impl Held {
     pub(crate) fn leave(&mut self, op: &NamespaceOp, known: &Known<'_>) -> Departed {
         let departed = self.send_away(op);
         self.drop_nameless(op, known);
-        self.note_edit_sent(op);
+        if let Some(directory) = self.places.send(op) {
+            self.note_sent(directory);
+        }
         for parent in op.parents() {
             self.drop_inode(parent);
             self.note_sent(parent);
@@ -426,7 +428,9 @@ impl Held {
         }
         match self.keeping_filters(op, |held| held.make(setting, caller, op)) {
             Ok(foreseen) => {
-                self.note_edit_made(op);
+                if let Some((_, (directory, _))) = self.places.edited(op) {
+                    self.note_used(directory);
+                }
                 Outcome::Foreseen(Box::new(foreseen))
             }
             Err(outcome) => outcome,

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::wire::hold::{HELD_TOGETHER, HeldDirectory};
-use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode};
+use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode};
 use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result, ValidName};
 
 use super::directory::{Existing, Known, Missing, OTHERS_MIN, Request, Target};
@@ -27,24 +27,35 @@ impl Held {
             } => true,
             _ => return None,
         };
-        op.names().chain(self.place_to_hold(op)).find_map(|(directory, name)| {
-            let is_held = self.inodes.contains_key(&directory);
-            let is_known = match self.find((directory, name)) {
-                Ok(found) => found.is_none_or(|inode| self.inodes.contains_key(&inode)),
-                Err(_) => false,
-            };
-            if is_held && (is_known || !needs_file) {
-                return None;
-            }
-            let existing = self.existing.get(&directory).filter(|_| is_held);
-            let others = existing.map_or(Some(OTHERS_MIN), |existing| existing.others(op));
-            let file = match others {
-                Some(others) if needs_file => Some((name.clone(), others)),
-                None if is_held => return None,
-                _ => None,
-            };
-            Some(Missing { directory, file })
-        })
+        let edited = self.places.edited_next(op);
+        let edited = edited.filter(|(inode, _)| !self.inodes.contains_key(inode));
+        op.names()
+            .chain(edited.map(|(_, place)| place))
+            .find_map(|(directory, name)| {
+                let is_held = self.inodes.contains_key(&directory);
+                let is_known = match self.find((directory, name)) {
+                    Ok(found) => found.is_none_or(|inode| self.inodes.contains_key(&inode)),
+                    Err(_) => false,
+                };
+                if is_held && (is_known || !needs_file) {
+                    return None;
+                }
+                let existing = self.existing.get(&directory).filter(|_| is_held);
+                let others = existing.map_or(Some(OTHERS_MIN), |existing| existing.others(op));
+                let file = match others {
+                    Some(others) if needs_file => Some((name.clone(), others)),
+                    None if is_held => return None,
+                    _ => None,
+                };
+                Some(Missing { directory, file })
+            })
+    }
+
+    /// A program has found this inode under this name.
+    pub(crate) fn found(&mut self, place: Place<'_>, attributes: &Attributes) {
+        if attributes.kind != FileKind::Directory && !self.holds_data(attributes.inode) {
+            self.places.found(place, attributes.inode);
+        }
     }
 
     /// To be called before existing inodes are asked for.

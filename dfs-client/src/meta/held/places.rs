@@ -5,11 +5,9 @@
 
 use std::num::NonZeroUsize;
 
-use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceOp};
+use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::{InodeId, Place, ValidName};
 use lru::LruCache;
-
-use super::Held;
 
 /// Two pages of a listing.
 const FILES: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
@@ -33,46 +31,35 @@ impl Default for Places {
     }
 }
 
-impl Held {
-    /// A program has found this inode under this name.
-    pub(crate) fn found(&mut self, (directory, name): Place<'_>, attributes: &Attributes) {
-        if attributes.kind != FileKind::Directory && !self.holds_data(attributes.inode) {
-            self.places.files.put(attributes.inode, (directory, name.clone()));
-        }
+impl Places {
+    pub(super) fn found(&mut self, (directory, name): Place<'_>, file: InodeId) {
+        self.files.put(file, (directory, name.clone()));
     }
 
     /// The file whose attributes this change sets, and where it was found.
-    fn edited(&self, op: &NamespaceOp) -> Option<(InodeId, Place<'_>)> {
+    pub(super) fn edited(&self, op: &NamespaceOp) -> Option<(InodeId, Place<'_>)> {
         let NamespaceOp::SetAttributes {
             inode, commit: None, ..
         } = op
         else {
             return None;
         };
-        let (directory, name) = self.places.files.peek(inode)?;
+        let (directory, name) = self.files.peek(inode)?;
         Some((*inode, (*directory, name)))
     }
 
-    /// The name by which to ask for the file whose attributes this change sets. `None` unless it
-    /// follows another file of its directory, as with `chown -R`.
-    pub(super) fn place_to_hold(&self, op: &NamespaceOp) -> Option<Place<'_>> {
+    /// Like [`Places::edited`], if the file follows another one of its directory, as with
+    /// `chown -R`.
+    pub(super) fn edited_next(&self, op: &NamespaceOp) -> Option<(InodeId, Place<'_>)> {
         let (inode, place) = self.edited(op)?;
-        let follows_another = self.places.sent.peek(&place.0).is_some_and(|last| *last != inode);
-        (follows_another && !self.inodes.contains_key(&inode)).then_some(place)
+        (*self.sent.peek(&place.0)? != inode).then_some((inode, place))
     }
 
-    /// This change is sent to the group.
-    pub(super) fn note_edit_sent(&mut self, op: &NamespaceOp) {
-        if let Some((inode, (directory, _))) = self.edited(op) {
-            self.places.sent.put(directory, inode);
-            self.note_sent(directory);
-        }
-    }
-
-    /// This change is made here.
-    pub(super) fn note_edit_made(&mut self, op: &NamespaceOp) {
-        if let Some((_, (directory, _))) = self.edited(op) {
-            self.note_used(directory);
-        }
+    /// This change is sent to the group. Returns the directory of the file whose attributes it
+    /// sets.
+    pub(super) fn send(&mut self, op: &NamespaceOp) -> Option<InodeId> {
+        let (inode, (directory, _)) = self.edited(op)?;
+        self.sent.put(directory, inode);
+        Some(directory)
     }
 }
