@@ -471,11 +471,11 @@ impl NamespaceCache {
     /// It leaves out subdirectories: a lease on one would slow down another mount that works there.
     pub fn siblings(&mut self, inode: InodeId) -> Option<NamespaceRead> {
         let directory = self.known.peek(&inode)?;
-        let (place, mut progress) = ((inode, directory.number), directory.siblings);
+        let (listing, mut progress) = ((inode, directory.number), directory.siblings);
         if !progress.is_due(directory.attributes.as_ref()?) {
             return None;
         }
-        let read = if let Some((page, end)) = self.listings.page(place, progress.after, siblings::TOGETHER) {
+        let read = if let Some((page, end)) = self.listings.page(listing, progress.after, siblings::TOGETHER) {
             progress.after = page.last().map_or(progress.after, |entry| entry.cookie);
             progress.is_done = end;
             let is_cached = |inode| self.known.peek(inode).is_some_and(|known| known.attributes.is_some());
@@ -485,7 +485,7 @@ impl NamespaceCache {
             let names: Vec<_> = wanted.map(|entry| entry.name.clone()).collect();
             (!names.is_empty()).then_some(NamespaceRead::ReadEntries { inode, names })
         } else {
-            let (cookie, limit) = (self.listings.last_cookie(place), NAMES_MAX as u32);
+            let (cookie, limit) = (self.listings.last_cookie(listing), NAMES_MAX as u32);
             (cookie > 0 || progress.begins_listing()).then_some(NamespaceRead::ReadNames { inode, cookie, limit })
         };
         self.known.peek_mut(&inode)?.siblings = progress;

@@ -32,7 +32,7 @@ pub(super) struct Existing {
     pause: u32,
     /// Changes that were sent since.
     pub(super) sent: u32,
-    /// Requests that all names and files would have saved; see `listing`.
+    /// Round trips spent on single names and files. After enough of them the directory is listed.
     pub(super) round_trips: u64,
 }
 
