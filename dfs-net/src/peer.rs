@@ -1,9 +1,10 @@
 //! The requesting side of connections to another process. Each lane has its own connections, which
-//! are made when needed. All requests that wait for a connection share one attempt.
+//! are made when needed. All requests that wait for a connection share one attempt. A client closes
+//! the connections that it does not use.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::boxed::BoxFuture;
 use crate::connect::{Standing, There, refusal};
@@ -36,6 +37,10 @@ const _: () = assert!(
     MAX_PAYLOAD_SIZE_BYTES + MAX_HEADER_SIZE_BYTES + PREFIX_BYTES + ORIGIN_BYTES <= LONG_KIB << 10,
     "the largest request fits the window"
 );
+
+/// A client closes a connection that has had no request for one to two times this long. Keeping it
+/// costs both sides several packets a second, and a cluster has far more clients than servers.
+const UNUSED: Duration = Duration::from_secs(5);
 
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
@@ -113,6 +118,8 @@ struct SlotState {
     attempt: Option<Attempt>,
     backoff: Backoff,
     not_before: Option<Instant>,
+    /// A request has begun since the last check for that.
+    was_used: bool,
 }
 
 impl Default for SlotState {
@@ -122,6 +129,7 @@ impl Default for SlotState {
             attempt: None,
             backoff: Backoff::new(BACKOFF_MIN, BACKOFF_MAX),
             not_before: None,
+            was_used: false,
         }
     }
 }
@@ -291,6 +299,7 @@ impl PeerInner {
     async fn connection(&self, slot: &Arc<Slot>, lane: Lane) -> Result<Standing, NetError> {
         let mut attempt = {
             let mut state = slot.state.lock();
+            state.was_used = true;
             if let Some(standing) = state.standing() {
                 return Ok(standing);
             }
@@ -343,7 +352,7 @@ impl PeerInner {
     fn start(&self, slot: &Arc<Slot>, state: &mut SlotState, lane: Lane) -> Attempt {
         let (publish, attempt) = watch::channel(None);
         state.attempt = Some(attempt.clone());
-        let not_before = state.not_before;
+        let (not_before, is_client) = (state.not_before, self.me.role == Role::Client);
         let (slot, there, gone) = (Arc::clone(slot), self.there.clone(), Arc::clone(&self.gone));
         tokio::spawn(async move {
             if let Some(not_before) = not_before {
@@ -364,9 +373,35 @@ impl PeerInner {
             let result = result.and_then(|standing| there.still_accepts(standing));
             state.finish(&result);
             drop(state);
+            if is_client && let Ok(standing) = &result {
+                tokio::spawn(close_when_unused(
+                    Arc::downgrade(&slot),
+                    standing.connection.stable_id(),
+                ));
+            }
             let _ = publish.send(Some(result));
         });
         attempt
+    }
+}
+
+/// Watches one connection of a client, until it is closed or replaced.
+async fn close_when_unused(slot: Weak<Slot>, connection: usize) {
+    loop {
+        sleep(UNUSED).await;
+        let Some(slot) = slot.upgrade() else { return };
+        let mut state = slot.state.lock();
+        let is_watched = |standing: &Standing| standing.connection.stable_id() == connection;
+        let Some(standing) = state.standing().filter(is_watched) else {
+            return;
+        };
+        // A request takes its permits before it looks for the connection under this lock.
+        let is_idle = slot.short.available_permits() == SHORT_KIB && slot.long.available_permits() == LONG_KIB;
+        if !std::mem::take(&mut state.was_used) && is_idle {
+            state.standing = None;
+            standing.connection.close(VarInt::from_u32(0), b"unused");
+            return;
+        }
     }
 }
 
