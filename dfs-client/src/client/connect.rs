@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use dfs_common::{ClusterId, Error, Result};
 use dfs_crypto::nonce::NonceSource;
+use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_net::{BoxFuture, Endpoint};
 use dfs_tasks::{keep, panic_if_requested};
 use tokio::time::Instant;
@@ -23,8 +24,11 @@ use crate::routing::RoutingCache;
 /// Interval of the background task that sends old dirty data and reports lengths and times.
 const TEND_MS: u64 = 100;
 
-/// Rounds of that task between two returns of write leases on closed files.
-const ROUNDS_TO_RETURN: u64 = 10;
+/// The same while there is nothing to send. A write that comes meanwhile is not due any sooner.
+const TEND_IDLE_MS: u64 = FLUSH_AGE_MS;
+
+/// Time between two returns of write leases on closed files.
+const RETURN_EVERY: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Opens a session and fetches the routing table.
@@ -146,21 +150,18 @@ struct Tended {
 }
 
 async fn tend(mount: Arc<Mount>, stop: CancellationToken) {
-    let mut ticker = tokio::time::interval(Duration::from_millis(TEND_MS));
-    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    for round in 0_u64.. {
-        tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            _ = ticker.tick() => {
-                panic_if_requested("mount");
-                mount.tend();
-                if round.is_multiple_of(ROUNDS_TO_RETURN) {
-                    mount.return_idle_leases();
-                    let mount = Arc::clone(&mount);
-                    tokio::spawn(async move { mount.return_allowances().await });
-                }
-            }
+    let mut returned = Instant::now();
+    while !stop.is_cancelled() {
+        panic_if_requested("mount");
+        mount.tend();
+        if returned.elapsed() >= RETURN_EVERY {
+            returned = Instant::now();
+            mount.return_idle_leases();
+            let mount = Arc::clone(&mount);
+            tokio::spawn(async move { mount.return_allowances().await });
         }
+        let pause_ms = if mount.is_idle() { TEND_IDLE_MS } else { TEND_MS };
+        let pause = tokio::time::sleep(Duration::from_millis(pause_ms));
+        stop.run_until_cancelled(pause).await;
     }
 }

@@ -273,11 +273,24 @@ impl Mount {
     pub(super) fn commit_soon(self: &Arc<Self>, file: &Arc<FileState>) {
         let (mount, file) = (Arc::clone(self), Arc::clone(file));
         tokio::spawn(async move {
-            let outcome = mount.commit(&file, CommitReason::Due, None, mount.deadline()).await;
-            if let Err(error) = outcome {
-                tracing::debug!(inode = file.inode.0, "a background commit failed: {error}");
+            loop {
+                let began_ms = mount.now_ms();
+                if let Err(error) = mount.commit(&file, CommitReason::Due, None, mount.deadline()).await {
+                    tracing::debug!(inode = file.inode.0, "a background commit failed: {error}");
+                    return;
+                }
+                // What arrived while a commit waited for a new leader is overdue by now.
+                let now_ms = mount.now_ms();
+                if now_ms < began_ms + FLUSH_AGE_MS || !file.inner.lock().is_commit_due(now_ms) {
+                    return;
+                }
             }
         });
+    }
+
+    /// Whether [`Mount::tend`] has nothing to do before the next write.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.busy_files().is_empty() && self.background.lock().due(self.now_ms(), 0).is_empty()
     }
 
     /// Periodic work: sends old slabs and old pending commits, and drops the state of files that

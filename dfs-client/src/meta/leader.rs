@@ -245,7 +245,9 @@ impl Leader {
         loop {
             let heard = *self.heard.lock();
             match heard {
-                Some((id, at)) if id == server && at.elapsed() < ONLY_BUSY => tokio::time::sleep(HEDGE_EVERY).await,
+                Some((id, at)) if id == server && at.elapsed() < ONLY_BUSY => {
+                    tokio::time::sleep_until(at + ONLY_BUSY).await;
+                }
                 _ => return,
             }
         }

@@ -86,7 +86,7 @@ fn a_writer_that_stands_still_beside_a_reader_loses_nothing() {
 #[test]
 fn seeds_that_have_failed_pass() {
     for seed in [
-        1_301, 3_045, 3_707, 8_917, 10_231, 10_504, 16_671, 71_413, 78_362, 84_243, 88_810, 96_029,
+        1_301, 3_045, 3_707, 8_917, 10_231, 10_504, 16_671, 28_043, 71_413, 78_362, 84_243, 88_810, 96_029,
     ] {
         for _ in 0..40 {
             if let Err(violation) = run(&Plan::draw(seed), Log::Off).verdict {
