@@ -66,7 +66,7 @@ pub(crate) enum Verb {
     /// Mount a cluster on a directory
     #[command(display_order = 2)]
     Mount(MountArgs),
-    /// Unmount a cluster
+    /// Unmount a cluster, and wait until the last changes are sent
     #[command(display_order = 3)]
     Umount(UmountArgs),
     /// Ends the requests of a mount after its process was killed

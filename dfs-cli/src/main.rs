@@ -66,6 +66,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> std::process::ExitCode {
     // Only the owner may read data, logs and credentials, whatever the shell's umask is.
     let _ = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
+    // With huge pages of 2 MiB, a process needs two to four times the memory, and is no faster.
+    let _ = nix::sys::prctl::set_thp_disable(true);
     program::run(std::env::args_os(), command)
 }
 

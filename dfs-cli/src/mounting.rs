@@ -36,6 +36,9 @@ const READY: &str = "ready";
 /// own deadline for its last write, and a margin.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(35);
 
+/// How long `dfs umount` waits for the mount's process to send its last changes and to end.
+const UMOUNT_WAIT: Duration = Duration::from_secs(5);
+
 pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs) -> Outcome {
     let loaded = config::find(&arguments.cluster)?;
     let (options, levels) = mount_options(arguments, &loaded)?;
@@ -341,7 +344,7 @@ fn serve(
     let protection = swap::protect();
     let runtime = runtime::runtime()?;
     runtime.block_on(async {
-        lateness::watch();
+        lateness::watch(lateness::MOUNT_PAUSE);
         let descriptors = runtime::raise_descriptors();
         let shutdown = serve::on_signal()?;
         let client = Client::connect(mount_client(loaded, options, levels, token)?).await?;
@@ -383,8 +386,8 @@ fn say_ready() {
 pub(crate) fn umount(arguments: &UmountArgs) -> Outcome {
     let path = resolve_mount_point(&arguments.mount_point)?;
     let entry = dfs_fuse::mounts::mounted_on(&path)?;
-    match entry {
-        Some(entry) if entry.file_system == dfs_fuse::mounts::FILE_SYSTEM_TYPE => {}
+    let device = match entry {
+        Some(entry) if entry.file_system == dfs_fuse::mounts::FILE_SYSTEM_TYPE => entry.device,
         Some(entry) => {
             return Err(Failure::new(format!(
                 "{} is not a mount of dfs but of {}",
@@ -393,11 +396,26 @@ pub(crate) fn umount(arguments: &UmountArgs) -> Outcome {
             )));
         }
         None => return Err(MountError::NotMounted(path).into()),
-    }
+    };
+    // A bind mount keeps the process alive.
+    let mounts = dfs_fuse::mounts::mounted()?;
+    let is_last = mounts.iter().filter(|entry| entry.device == device).count() == 1;
+    let server = (is_last && !arguments.force)
+        .then(|| process::server_of(&path))
+        .flatten();
     match unmount(&path, arguments.force.into()) {
-        Err(MountError::InUse(path)) => Err(in_use(&path)),
-        other => other.map(|()| Code::Ok).map_err(Failure::from),
+        Err(MountError::InUse(path)) => return Err(in_use(&path)),
+        other => other?,
     }
+    if let Some(server) = server.filter(|server| !server.wait_gone(UMOUNT_WAIT)) {
+        output::complain(&format!(
+            "{} is unmounted, but its process {} still runs: it has changes to send, or a container has the mount \
+             too; let it end before you switch this machine off",
+            path.display(),
+            server.pid
+        ));
+    }
+    Ok(Code::Ok)
 }
 
 /// The error for a busy mount, with the processes that use it.

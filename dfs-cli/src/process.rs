@@ -1,6 +1,8 @@
 //! Information about processes, from /proc.
 
+use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -106,6 +108,21 @@ pub(crate) fn users_of(directory: &Path) -> Vec<String> {
         .filter(uses)
         .map(|pid| format!("pid {pid} ({})", name_of(pid)))
         .collect()
+}
+
+/// The process that serves the mount on this path: the newest one that was told to, and that has
+/// the FUSE device open.
+pub(crate) fn server_of(mount_point: &Path) -> Option<Process> {
+    let serves = |&pid: &u32| {
+        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        let arguments = || line.split(|&byte| byte == 0).map(OsStr::from_bytes);
+        let directory = || fs::read_link(format!("/proc/{pid}/cwd")).unwrap_or_default();
+        arguments().any(|argument| argument == "--foreground")
+            && arguments().any(|argument| directory().join(argument) == mount_point)
+            && links_of(pid).iter().any(|target| target == Path::new("/dev/fuse"))
+    };
+    let servers = every_pid().filter(serves).filter_map(Process::of);
+    servers.max_by_key(|process| process.started_ticks)
 }
 
 /// The process that has a UDP port: `pid 12 (dfs)`.

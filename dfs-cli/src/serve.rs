@@ -35,7 +35,7 @@ pub(crate) fn meta(arguments: &ServeArgs) -> Outcome {
     };
     let address = arguments.metrics.or(node.metrics);
     let ended = runtime::block_on(async {
-        lateness::watch();
+        lateness::watch(lateness::SERVER_PAUSE);
         let descriptors = runtime::raise_descriptors();
         let shutdown = on_signal()?;
         let data = options.data.clone();
@@ -96,7 +96,7 @@ pub(crate) fn storage(arguments: &ServeArgs) -> Outcome {
     };
     let address = arguments.metrics.or(node.metrics);
     let ended = runtime::block_on(async {
-        lateness::watch();
+        lateness::watch(lateness::SERVER_PAUSE);
         let descriptors = runtime::raise_descriptors();
         let shutdown = on_signal()?;
         let (condemned, may_start_again) = (options.condemned.clone(), options.ends_on_fault);

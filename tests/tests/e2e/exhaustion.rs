@@ -113,3 +113,13 @@ fn nodes_without_descriptors_wait_until_they_have_some() {
     cluster.verify_replicas();
     let _ = cluster.down().expect_ok("dev down");
 }
+
+/// With them, 200 mounts on one machine stood still while the kernel cleared their memory.
+#[test]
+fn no_process_uses_huge_pages() {
+    let cluster = DevCluster::up();
+    for name in ["meta-1", "storage-1", "mount"] {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.pid(name))).unwrap();
+        assert!(status.contains("THP_enabled:\t0"), "{name}:\n{status}");
+    }
+}

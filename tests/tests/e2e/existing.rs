@@ -218,6 +218,36 @@ fn what_is_fsynced_in_an_old_directory_survives_its_mount() {
     assert_eq!(exists, [true, true, false, false]);
 }
 
+#[test]
+fn modes_of_old_files_survive_their_mount_after_an_fsync() {
+    let mut cluster = DevCluster::up();
+    old_tree(&mut cluster, "old");
+    let directory = cluster.mount.join("old/directory-0");
+    let files = || (0..FILES).map(|number| directory.join(format!("file-{number}")));
+    for (mode, synced) in [(0o600, directory.clone()), (0o640, files().next_back().unwrap())] {
+        files().for_each(|file| fs::set_permissions(file, Permissions::from_mode(mode)).unwrap());
+        File::open(synced).unwrap().sync_all().unwrap();
+        cluster.kill("mount");
+        cluster.start("mount");
+        assert!(files().all(|file| fs::metadata(file).unwrap().mode() & 0o777 == mode));
+    }
+}
+
+/// After `dfs umount` the machine may be switched off.
+#[test]
+fn umount_returns_when_the_last_changes_are_sent() {
+    let cluster = DevCluster::up();
+    let pid = cluster.pid("mount");
+    for number in 0..FILES {
+        fs::create_dir(cluster.mount.join(number.to_string())).unwrap();
+    }
+    let _ = dfs(["umount", cluster.mount.to_str().unwrap()]).expect_ok("umount");
+    let open = fs::read_dir(format!("/proc/{pid}/fd")).map_or(0, Iterator::count);
+    assert_eq!(open, 0, "the mount's process still runs");
+    cluster.start("mount");
+    assert_eq!(fs::read_dir(&cluster.mount).unwrap().count(), FILES);
+}
+
 /// A mount remembers the name of a directory that it holds, even while another mount changes the
 /// directory above. It must forget the name as soon as the other mount takes it away.
 #[test]
