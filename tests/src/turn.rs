@@ -1,7 +1,8 @@
 //! Limits how many clusters one test program runs at the same time.
 //!
 //! Most tests spend their time waiting, so two clusters fit on two cores. A test that measures a
-//! pause, or cuts the power, runs while no other cluster does.
+//! pause, or cuts the power, runs while no other cluster does. `build.rs` gives the program enough
+//! threads to fill the turns.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 
