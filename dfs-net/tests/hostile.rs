@@ -180,6 +180,8 @@ async fn who_does_not_read_his_answers_fills_no_servers_memory() {
 /// Passes a caller's packets on to the server, and of the answers only the requests to prove the
 /// address. So every handshake stalls. Returns how many the server begins within `time` of the
 /// first. A slow machine may take longer than that to begin any.
+///
+/// The caller gives up after a while and says so. That is not passed on, since it frees a place.
 async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration) -> std::io::Result<usize> {
     let (mut packet, mut caller, mut begun) = (vec![0; 65_536], None, HashSet::new());
     let mut end = tokio::time::Instant::now() + Duration::from_secs(10);
@@ -189,7 +191,11 @@ async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration
         let (size, from) = received?;
         if from != server {
             caller = Some(from);
-            relay.send_to(&packet[..size], server).await?;
+            // Its own connection id follows that of the server.
+            let own = &packet[6 + usize::from(packet[5])..];
+            if !begun.contains(&own[1..=usize::from(own[0])]) {
+                relay.send_to(&packet[..size], server).await?;
+            }
         } else if let Some(caller) = caller
             && packet[0] & 0b1011_0000 == 0b1011_0000
         {
