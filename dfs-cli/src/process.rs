@@ -114,12 +114,15 @@ pub(crate) fn users_of(directory: &Path) -> Vec<String> {
 /// the FUSE device open.
 pub(crate) fn server_of(mount_point: &Path) -> Option<Process> {
     let serves = |&pid: &u32| {
+        // First, since reading the command line of a process that waits for a page can hang.
+        if !links_of(pid).iter().any(|target| target == Path::new("/dev/fuse")) {
+            return false;
+        }
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         let arguments = || line.split(|&byte| byte == 0).map(OsStr::from_bytes);
         let directory = || fs::read_link(format!("/proc/{pid}/cwd")).unwrap_or_default();
         arguments().any(|argument| argument == "--foreground")
             && arguments().any(|argument| directory().join(argument) == mount_point)
-            && links_of(pid).iter().any(|target| target == Path::new("/dev/fuse"))
     };
     let servers = every_pid().filter(serves).filter_map(Process::of);
     servers.max_by_key(|process| process.started_ticks)
