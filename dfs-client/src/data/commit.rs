@@ -13,6 +13,7 @@ use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_file::pending::{CommitReason, GrowingFile, Lengths};
 use dfs_file::state::{FileCore, cut_of};
 use dfs_net::BoxFuture;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::state::FileState;
@@ -35,6 +36,9 @@ struct Sent {
     cut: CutEpoch,
     /// Writes that preceded every later cut if the group is still in the same epoch.
     acknowledged: BTreeSet<u64>,
+    /// The caller waits for the group even if the file is held, so that a commit that is refused
+    /// with the end of the hold is made again. Otherwise the next fsync reports it as lost.
+    is_awaited: bool,
 }
 
 impl Sent {
@@ -61,6 +65,11 @@ impl Sent {
             newest: inner.kept.newest(),
             cut,
             acknowledged: inner.kept.may_follow_cuts(cut),
+            is_awaited: match reason {
+                CommitReason::Synced | CommitReason::Due => true,
+                // A program that has synced a file is likely to sync it again.
+                CommitReason::Passing | CommitReason::Last => inner.synced_before && commit.is_some(),
+            },
         }
     }
 
@@ -213,14 +222,10 @@ impl Mount {
         let began_ms = self.now_ms();
         // A promised length must not overwrite what others did after the hold was lost.
         let within = sent.was.or(sent.next).map(|growing| growing.hold);
-        let outcome = match reason {
-            // Nobody gains from an early answer, and a refused commit can be made again.
-            CommitReason::Synced | CommitReason::Due => {
-                self.session.change_and_report(within, caller, op, deadline).await
-            }
-            CommitReason::Passing | CommitReason::Last => {
-                self.session.change_within(within, caller, op, deadline).await
-            }
+        let outcome = if sent.is_awaited {
+            self.session.change_and_report(within, caller, op, deadline).await
+        } else {
+            self.session.change_within(within, caller, op, deadline).await
         };
         let mut inner = file.inner.lock();
         match outcome {
@@ -324,17 +329,23 @@ impl Mount {
 
 impl Buffers for Mount {
     async fn report_all(self: &Arc<Self>, deadline: Instant) {
+        // All at once, so that they share a round of consensus.
+        let mut commits = JoinSet::new();
         for file in self.busy_files() {
             if file.inner.lock().growing.is_none() {
                 continue;
             }
-            if let Err(error) = self.commit(&file, CommitReason::Last, None, deadline).await {
-                tracing::debug!(
-                    inode = file.inode.0,
-                    "the group has to find its length in the chunks: {error}"
-                );
-            }
+            let mount = Arc::clone(self);
+            commits.spawn(async move {
+                if let Err(error) = mount.commit(&file, CommitReason::Last, None, deadline).await {
+                    tracing::debug!(
+                        inode = file.inode.0,
+                        "the group has to find its length in the chunks: {error}"
+                    );
+                }
+            });
         }
+        while commits.join_next().await.is_some() {}
     }
 
     fn written(&self) -> Vec<InodeId> {

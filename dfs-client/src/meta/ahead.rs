@@ -19,7 +19,7 @@ mod reporting;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dfs_common::wire::hold::HeldDirectory;
@@ -75,7 +75,7 @@ struct Entry {
     session: SessionId,
     hold: HoldEpoch,
     /// See [`Terms::hold_lost`].
-    hold_lost: Weak<OnceLock<Error>>,
+    hold_lost: Option<Arc<OnceLock<Error>>>,
 }
 
 /// What a caller demands of a change.
@@ -84,8 +84,8 @@ pub(super) struct Terms {
     /// It is made only while this hold lasts.
     pub(super) within: Option<Hold>,
     /// Gets the error if the hold ends before the change is reported. The caller has then shown the
-    /// outcome to nobody, so nothing is lost.
-    pub(super) hold_lost: Weak<OnceLock<Error>>,
+    /// outcome to nobody, even if it has stopped waiting, so nothing is lost.
+    pub(super) hold_lost: Option<Arc<OnceLock<Error>>>,
 }
 
 #[derive(Debug, Default)]

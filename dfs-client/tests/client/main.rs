@@ -10,4 +10,5 @@ mod late_answers;
 mod model;
 mod model_regressions;
 mod sharing;
+mod silent_logs;
 mod two_mounts;

@@ -42,7 +42,7 @@ impl Ahead {
     }
 
     fn fail(&self, entry: &Entry, error: &Error) {
-        let waiter = entry.hold_lost.upgrade().filter(|_| error.code == ErrorCode::HoldLost);
+        let waiter = entry.hold_lost.as_ref().filter(|_| error.code == ErrorCode::HoldLost);
         let mut inner = self.inner.lock();
         if let Some(waiter) = waiter {
             let _ = waiter.set(error.clone());

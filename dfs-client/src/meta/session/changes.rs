@@ -1,7 +1,7 @@
 //! Makes changes of the namespace, each exactly once: locally if the inodes are held, else at the
 //! group.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
@@ -64,7 +64,7 @@ impl Session {
         op: NamespaceOp,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<NamespaceChange>> {
-        let hold_lost = Weak::new();
+        let hold_lost = None;
         self.change_on(Terms { within, hold_lost }, caller, op, deadline)
     }
 
@@ -78,7 +78,7 @@ impl Session {
         deadline: Instant,
     ) -> Result<NamespaceChange> {
         let refusal = Arc::new(OnceLock::new());
-        let hold_lost = Arc::downgrade(&refusal);
+        let hold_lost = Some(Arc::clone(&refusal));
         let change = self
             .change_on(Terms { within, hold_lost }, caller, op, deadline)
             .await?;
