@@ -5,6 +5,7 @@ mod audit;
 mod compliance;
 mod conflicts;
 mod health;
+mod keys;
 mod observe;
 mod planner;
 mod scrub;
@@ -21,6 +22,7 @@ pub(crate) use audit::{AuditVerb, WitnessTo};
 pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
+pub(crate) use keys::{CustodiansVerb, KeysVerb, ShredArgs};
 pub(crate) use observe::{BenchArgs, BundleArgs, DebugVerb, ProfileArgs};
 pub(crate) use planner::{GoalArgs, PlanArgs, PlanVerb, RiskArgs};
 pub(crate) use scrub::{ScrubArgs, ScrubVerb};
@@ -81,6 +83,12 @@ pub(crate) enum Verb {
     /// Run a storage node
     #[command(display_order = 12)]
     Storage(ServeArgs),
+    /// Run a key server, or manage keys: status, rotation, custodians
+    #[command(display_order = 13)]
+    Keys(KeysArgs),
+    /// Destroy the key of a file or volume, so that no copy of its data can be read again
+    #[command(display_order = 28)]
+    Shred(ShredArgs),
     /// Show the leader, members, nodes, capacity and chains
     #[command(display_order = 20)]
     Status(ShowArgs),
@@ -306,6 +314,15 @@ pub(crate) struct MetaArgs {
     pub(crate) serve: Option<ServeArgs>,
 }
 
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct KeysArgs {
+    #[command(subcommand)]
+    pub(crate) verb: Option<KeysVerb>,
+    #[command(flatten)]
+    pub(crate) serve: Option<ServeArgs>,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum CredentialsVerb {
     /// Issue new certificates, for the named members or for all
@@ -498,6 +515,10 @@ pub(crate) struct InitArgs {
     /// A storage node and the address where the others reach it; repeat for each (at least three)
     #[arg(long, value_name = "ID=HOST:PORT", required = true)]
     pub(crate) storage: Vec<String>,
+    /// A key server and the address where the others reach it; repeat for each (usually three).
+    /// Without any, all clients share one key, which can be neither rotated nor destroyed
+    #[arg(long, value_name = "ID=HOST:PORT")]
+    pub(crate) keys: Vec<String>,
     /// Data directory of every node; `{}` becomes the node's name [default: data beside its
     /// node.toml]
     #[arg(long, value_name = "DIR")]
@@ -587,6 +608,9 @@ pub(crate) enum DevVerb {
         /// Storage nodes of a new cluster [default: 3]
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..=64), value_name = "COUNT")]
         storage: Option<u32>,
+        /// Key servers of a new cluster; with 0, clients share one key [default: 3]
+        #[arg(long, value_parser = clap::value_parser!(u32).range(0..=9), value_name = "COUNT")]
+        keys: Option<u32>,
     },
     /// List the processes of the cluster
     Ps {

@@ -232,11 +232,13 @@ mod tests {
                 scrub_mib_per_s: None,
                 snapshot_every: None,
                 pacing: None,
+                wrapper: None,
             }),
             meta: vec![MetaServer {
                 id: 1,
                 address: "127.0.0.1:7100".parse().unwrap(),
             }],
+            keys: Vec::new(),
         };
         write(&path, &config).unwrap();
         let loaded = read(&path).unwrap();

@@ -76,9 +76,11 @@ fn renew(directory: &Path, names: &[String], signed_by: Authority) -> Outcome {
         init::make_private(&member.at)?;
         credentials.save(&member.at).context("certificate")?;
         match member.name.role {
-            Role::Client | Role::Admin => Keyring::from(&root).save(&member.at).context("files.key")?,
+            Role::Client | Role::Admin if cluster.keys.is_empty() => {
+                Keyring::from(&root).save(&member.at).context("files.key")?;
+            }
             Role::Meta => root.meta_key().save(&member.at.join("meta.key")).context("meta.key")?,
-            Role::Storage => {}
+            _ => {}
         }
         output::line(&format!("{:<12} {}", member.name.to_string(), member.at.display()));
     }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! DIR/cluster.toml             what a client needs, with absolute paths
-//! DIR/credentials/             a client's certificate and key, and the key of the files' keys
+//! DIR/credentials/             a client's certificate and key; files.key without a key service
 //! DIR/admin/                   the same for an administrator; only where admin commands are run
 //! DIR/ca/                      the certificate authority; keep it away from the nodes
 //! DIR/root.key                 the root key; keep it away from the nodes
@@ -39,11 +39,31 @@ pub(crate) struct Member {
     pub(crate) address: SocketAddr,
 }
 
+impl From<&Member> for MetaServer {
+    fn from(&Member { id, address }: &Member) -> Self {
+        Self { id, address }
+    }
+}
+
+/// The servers of a new cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Members {
+    pub(crate) meta: Vec<Member>,
+    pub(crate) storage: Vec<Member>,
+    pub(crate) keys: Vec<Member>,
+}
+
 pub(crate) fn run(arguments: &InitArgs) -> Outcome {
     let meta = parse_members(&arguments.meta)?;
     let storage = parse_members(&arguments.storage)?;
-    let addresses: BTreeSet<_> = meta.iter().chain(&storage).map(|member| member.address).collect();
-    if addresses.len() != meta.len() + storage.len() {
+    let keys = parse_members(&arguments.keys)?;
+    let mut addresses = BTreeSet::new();
+    if !meta
+        .iter()
+        .chain(&storage)
+        .chain(&keys)
+        .all(|member| addresses.insert(member.address))
+    {
         return Err(Failure::usage("two nodes have the same address; each needs its own"));
     }
     let directory = std::path::absolute(&arguments.directory)?;
@@ -53,10 +73,10 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
             directory.display()
         )));
     }
-    create(&directory, &meta, &storage, arguments.data.as_deref())?;
+    create(&directory, &Members { meta, storage, keys }, arguments.data.as_deref())?;
     output::line(&format!("A new cluster is in {}. Next:", directory.display()));
     output::line("  1. copy nodes/NAME to each machine, keep its files readable by the server alone");
-    output::line("  2. there: dfs meta --config node.toml, or dfs storage --config node.toml");
+    output::line("  2. there: dfs meta --config node.toml, or the same with dfs storage or dfs keys");
     output::line(&format!(
         "  3. dfs health detail --cluster {0}/cluster.toml, then dfs mount --cluster {0}/cluster.toml MOUNTPOINT",
         directory.display()
@@ -66,7 +86,7 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
 }
 
 /// Writes everything, `cluster.toml` last, so that a directory that contains it is complete.
-pub(crate) fn create(directory: &Path, meta: &[Member], storage: &[Member], data: Option<&str>) -> anyhow::Result<()> {
+pub(crate) fn create(directory: &Path, members: &Members, data: Option<&str>) -> anyhow::Result<()> {
     let mut id = [0_u8; 16];
     getrandom::fill(&mut id).map_err(|error| anyhow!("no randomness: {error}"))?;
     let cluster = ClusterId(id);
@@ -82,49 +102,40 @@ pub(crate) fn create(directory: &Path, meta: &[Member], storage: &[Member], data
     ] {
         make_private(at)?;
         authority.issue(name)?.save(at)?;
-        Keyring::from(&root).save(at)?;
+        if members.keys.is_empty() {
+            Keyring::from(&root).save(at)?;
+        }
     }
 
-    let servers: Vec<_> = meta
-        .iter()
-        .map(|member| MetaServer {
-            id: member.id,
-            address: member.address,
-        })
-        .collect();
-    let nodes = meta
-        .iter()
-        .map(|member| (Role::Meta, member))
-        .chain(storage.iter().map(|member| (Role::Storage, member)));
-    for (role, member) in nodes {
-        let name = NodeName::new(role, member.id);
-        let home = directory.join("nodes").join(name.to_string());
-        let credentials = authority.issue(name)?;
-        let root = (role == Role::Meta).then_some(&root);
-        write_node(
-            &home,
-            &credentials,
-            root,
-            &node_file(cluster, &servers, name, member.address, data),
-        )?;
-    }
     let file = ClusterConfig {
         cluster: cluster.to_string(),
         credentials: "credentials".into(),
         cipher_library: CipherLibrary::default(),
         node: None,
-        meta: servers,
+        meta: members.meta.iter().map(MetaServer::from).collect(),
+        keys: members.keys.iter().map(MetaServer::from).collect(),
     };
+    for (role, members) in [
+        (Role::Meta, &members.meta),
+        (Role::Storage, &members.storage),
+        (Role::Keys, &members.keys),
+    ] {
+        for member in members {
+            let name = NodeName::new(role, member.id);
+            let home = directory.join("nodes").join(name.to_string());
+            let root = (role == Role::Meta).then_some(&root);
+            write_node(
+                &home,
+                &authority.issue(name)?,
+                root,
+                &node_file(&file, name, member.address, data),
+            )?;
+        }
+    }
     config::write(&directory.join(CLUSTER_FILE), &file)
 }
 
-fn node_file(
-    cluster: ClusterId,
-    servers: &[MetaServer],
-    name: NodeName,
-    address: SocketAddr,
-    data: Option<&str>,
-) -> ClusterConfig {
+fn node_file(cluster: &ClusterConfig, name: NodeName, address: SocketAddr, data: Option<&str>) -> ClusterConfig {
     let data = data.map_or_else(
         || "data".to_owned(),
         |data| data.replace(NAME_PLACEHOLDER, &name.to_string()),
@@ -139,13 +150,13 @@ fn node_file(
         scrub_mib_per_s: None,
         snapshot_every: None,
         pacing: None,
+        wrapper: None,
     };
     ClusterConfig {
-        cluster: cluster.to_string(),
         credentials: "credentials".into(),
         cipher_library: CipherLibrary::default(),
         node: Some(node),
-        meta: servers.to_vec(),
+        ..cluster.clone()
     }
 }
 
@@ -175,8 +186,27 @@ pub(crate) fn add_storage(directory: &Path, member: &Member, data: Option<&str>)
         )));
     }
     let credentials = authority(directory)?.issue(name).context("certificate")?;
-    let file = node_file(cluster.cluster_id()?, &cluster.meta, name, member.address, data);
+    let file = node_file(&cluster, name, member.address, data);
     write_node(&home, &credentials, None, &file)?;
+    Ok(home)
+}
+
+/// Writes the directory of a key server, for the cluster in `directory`.
+pub(crate) fn write_key_server(
+    directory: &Path,
+    cluster: &ClusterConfig,
+    member: &Member,
+    data: Option<&str>,
+) -> Outcome<PathBuf> {
+    let name = NodeName::new(Role::Keys, member.id);
+    let home = directory.join("nodes").join(name.to_string());
+    let credentials = authority(directory)?.issue(name).context("certificate")?;
+    write_node(
+        &home,
+        &credentials,
+        None,
+        &node_file(cluster, name, member.address, data),
+    )?;
     Ok(home)
 }
 
@@ -191,7 +221,7 @@ pub(crate) fn write_meta(
     data: Option<&str>,
 ) -> Outcome<()> {
     let name = NodeName::new(Role::Meta, member.id);
-    let file = node_file(cluster.cluster_id()?, &cluster.meta, name, member.address, data);
+    let file = node_file(cluster, name, member.address, data);
     Ok(write_node(home, credentials, Some(root), &file)?)
 }
 
@@ -244,7 +274,7 @@ pub(crate) fn make_private(path: &Path) -> anyhow::Result<()> {
         .with_context(|| format!("cannot make {} private", path.display()))
 }
 
-fn parse_members(texts: &[String]) -> Outcome<Vec<Member>> {
+pub(crate) fn parse_members(texts: &[String]) -> Outcome<Vec<Member>> {
     let members = texts
         .iter()
         .map(|text| parse_member(text))

@@ -21,6 +21,7 @@ mod files;
 mod guard;
 mod health;
 mod init;
+mod keys;
 mod lateness;
 mod lease;
 mod lock;
@@ -85,6 +86,14 @@ fn command(cli: &Cli) -> Outcome {
                 "dfs meta needs --config FILE, or a verb: dfs meta --help",
             )),
         },
+        Verb::Keys(arguments) => match (&arguments.verb, &arguments.serve) {
+            (Some(verb), _) => keys::run(verb),
+            (None, Some(serve)) => serve::keys(serve),
+            (None, None) => Err(Failure::usage(
+                "dfs keys needs --config FILE, or a verb: dfs keys --help",
+            )),
+        },
+        Verb::Shred(arguments) => keys::shred(arguments),
         Verb::Storage(arguments) => serve::storage(arguments),
         Verb::Status(arguments) => status::show(arguments),
         Verb::Health(arguments) => health::run(arguments),

@@ -210,7 +210,7 @@ pub(crate) fn host_name() -> String {
 /// part of its label after the host name.
 pub(crate) fn client_options(loaded: &Loaded, what: &str) -> Outcome<ClientOptions> {
     let credentials = client_credentials(loaded)?;
-    let ring = Keyring::load(&loaded.config.credentials, loaded.config.cipher_library);
+    let ring = Keyring::of_member(&loaded.config);
     let ring = ring.with_context(|| format!("keys in {}", loaded.config.credentials.display()))?;
     let label = format!("{}:{what}", host_name());
     Ok(ClientOptions::new(loaded.config.clone(), credentials, ring, label))

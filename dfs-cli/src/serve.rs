@@ -1,4 +1,5 @@
-//! `dfs meta` and `dfs storage`: runs one server in the foreground, until SIGTERM or SIGINT.
+//! `dfs meta`, `dfs storage` and `dfs keys`: runs one server in the foreground, until SIGTERM or
+//! SIGINT.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -10,6 +11,7 @@ use anyhow::Context;
 use dfs_common::{ErrorCode, NodeName, Role};
 use dfs_consensus::room::Room;
 use dfs_crypto::certificate::Credentials;
+use dfs_keys::KeyServer;
 use dfs_meta::service::{MetaOptions, MetaServer};
 use dfs_storage::service::{Ended, StorageOptions, StorageServer};
 use tokio::signal::unix::{SignalKind, signal};
@@ -75,6 +77,34 @@ pub(crate) fn meta(arguments: &ServeArgs) -> Outcome {
         Err(error) if error.code == ErrorCode::Poisoned && again::is_allowed() => {
             Err(again::start(&error.detail, None))
         }
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(crate) fn keys(arguments: &ServeArgs) -> Outcome {
+    let protection = swap::protect();
+    let loaded = prepare(arguments, Role::Keys)?;
+    let node = config::node_of(&loaded)?;
+    files::make_private_directory(&node.data)?;
+    let ended = runtime::block_on(async {
+        let shutdown = on_signal()?;
+        if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
+            return Ok(Ok(()));
+        }
+        let server = KeyServer::start(&loaded.config, node, arguments.listen.unwrap_or(node.listen)).await?;
+        protection.log();
+        metrics::export(Role::Keys, arguments.metrics.or(node.metrics), |_| {});
+        let ended = server.run_until(shutdown.clone()).await;
+        if let Err(error) = &ended
+            && !wait_for_disk(error, &node.data, DISK_RESTS, &shutdown).await
+        {
+            return Ok(Ok(()));
+        }
+        Ok(ended)
+    })?;
+    match ended {
+        Ok(()) => Ok(Code::Ok),
+        Err(error) if again::is_allowed() => Err(again::start(&error.detail, None)),
         Err(error) => Err(error.into()),
     }
 }

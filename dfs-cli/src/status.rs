@@ -379,6 +379,8 @@ pub(crate) mod tests {
             ports_taken: Vec::new(),
             panicked: Vec::new(),
             muted: Vec::new(),
+            key_servers: Vec::new(),
+            lacks_key_service: false,
         }
     }
 

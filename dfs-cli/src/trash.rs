@@ -153,9 +153,9 @@ async fn restore(path: &Path, id: Option<u64>, to: Option<&Path>, cluster: &Clus
     })?;
     let first = (entry.id, parent.inode, ValidName::new(name.as_bytes())?);
     let config = cluster_of(cluster, &mount)?.config;
-    let ring = Keyring::load(&config.credentials, config.cipher_library);
+    let ring = Keyring::of_member(&config);
     let ring = ring.with_context(|| format!("keys in {}", config.credentials.display()))?;
-    let restored = with_contents(&client, &ring, &trash, first, &target).await;
+    let restored = with_contents(&client, &client.keys(ring), &trash, first, &target).await;
     client.close().await;
     let Restored { count, refused } = restored?;
     match refused.into_iter().next() {
@@ -191,7 +191,7 @@ struct Restored {
 /// that exists already gets the entries that it lacks.
 async fn with_contents(
     client: &AdminClient,
-    ring: &Keyring,
+    keys: &dfs_client::Keys,
     trash: &Trash,
     first: (TrashId, InodeId, ValidName),
     target: &Path,
@@ -202,7 +202,7 @@ async fn with_contents(
     let mut places: BTreeMap<InodeId, PathBuf> = BTreeMap::from([(first.0.inode, target.to_path_buf())]);
     let mut level = vec![first];
     while !level.is_empty() {
-        let restored = client.restore(&level, ring).await?;
+        let restored = client.restore(&level, keys).await?;
         let mut next = Vec::new();
         for ((id, ..), result) in level.into_iter().zip(restored) {
             let place = places.remove(&id.inode).unwrap_or_default();

@@ -149,9 +149,11 @@ fn issue(loaded: &Loaded, id: UserId, to: &Path) -> Outcome<()> {
     init::make_private(&credentials)?;
     let certificate = init::authority(directory)?.issue(id.into()).context("certificate")?;
     certificate.save(&credentials).context("certificate")?;
-    Keyring::from(&init::root_key(directory)?)
-        .save(&credentials)
-        .context("files.key")?;
+    if loaded.config.keys.is_empty() {
+        Keyring::from(&init::root_key(directory)?)
+            .save(&credentials)
+            .context("files.key")?;
+    }
     let file = ClusterConfig {
         credentials: "credentials".into(),
         node: None,

@@ -79,21 +79,22 @@ fn files_below(path: &Path) -> Outcome<Vec<PathBuf>> {
 }
 
 async fn verify(loaded: &Loaded, mount: &MountEntry, files: &[PathBuf]) -> Outcome<Vec<FileView>> {
-    let ring = Keyring::load(&loaded.config.credentials, loaded.config.cipher_library);
+    let ring = Keyring::of_member(&loaded.config);
     let ring = ring.with_context(|| format!("keys in {}", loaded.config.credentials.display()))?;
     let client = loaded.connect_admin().await?;
+    let keys = client.keys(ring);
     let mut views = Vec::new();
     for path in files {
-        views.push(one(&client, &ring, mount, path).await?);
+        views.push(one(&client, &keys, mount, path).await?);
     }
     client.close().await;
     Ok(views)
 }
 
-async fn one(client: &AdminClient, ring: &Keyring, mount: &MountEntry, path: &Path) -> Outcome<FileView> {
+async fn one(client: &AdminClient, keys: &dfs_client::Keys, mount: &MountEntry, path: &Path) -> Outcome<FileView> {
     let within = mount.within(path).unwrap_or_default();
     let attributes = client.resolve(within.as_os_str().as_bytes()).await?;
-    let report = client.verify_file(&attributes, ring).await?;
+    let report = client.verify_file(&attributes, keys).await?;
     Ok(view(path, report))
 }
 

@@ -3,6 +3,7 @@
 
 mod audit;
 mod health;
+mod keys;
 mod reason;
 mod tokens;
 mod trash;
@@ -36,6 +37,7 @@ use tokio::time::Instant;
 use crate::conflicts::{self, Paths};
 use crate::meta::{Leader, LeaderSearch};
 use crate::network::{ClientNetwork, local_address};
+pub use keys::Retirement;
 use reason::Reason;
 
 /// The pause between two attempts to reach a node.
@@ -53,6 +55,7 @@ pub struct AdminClient {
     network: ClientNetwork,
     leader: Arc<Leader>,
     servers: Vec<(MetaId, SocketAddr)>,
+    key_servers: Vec<(MetaId, SocketAddr)>,
     cluster: ClusterId,
     deadline: Duration,
     /// Nodes that did not answer before a deadline.
@@ -118,7 +121,7 @@ impl AdminClient {
     /// ```
     pub async fn connect(config: ClusterConfig, credentials: Credentials, deadline: Duration) -> Result<Self> {
         let cluster = config.cluster_id()?;
-        let listen = local_address(config.meta_addresses().map(|(_, address)| address));
+        let listen = local_address(config.meta.iter().chain(&config.keys).map(|server| server.address));
         let endpoint = Endpoint::bind(&credentials, listen).await.map_err(Error::from)?;
         let network = ClientNetwork::new(endpoint);
         let leader = Arc::new(Leader::new(network.clone(), LeaderSearch::new(config.meta_addresses())));
@@ -126,6 +129,7 @@ impl AdminClient {
             network,
             leader,
             servers: config.meta_addresses().collect(),
+            key_servers: config.key_addresses().collect(),
             cluster,
             deadline,
             silent: Arc::default(),
@@ -255,10 +259,6 @@ impl AdminClient {
         self.routing(RoutingVersion(0), Duration::ZERO)
             .await?
             .ok_or_else(|| Reason::NoRouting.into())
-    }
-
-    pub(crate) const fn cluster(&self) -> ClusterId {
-        self.cluster
     }
 
     async fn storage(

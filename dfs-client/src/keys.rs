@@ -1,15 +1,30 @@
-//! File keys: wrapped for the volume and data id of a new file, unwrapped, and cached.
+//! File keys: wrapped for the volume and data id of a new file, unwrapped, and cached. With a key
+//! service, the KEKs of a volume are fetched at its first use, and kept only in memory.
+//!
+//! Invariant: a new file's key is wrapped by a version that was fetched in the same session. The key
+//! service waits for sessions, so one that has ended may have missed a rotation.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use dfs_common::wire::namespace::{Attributes, FileAttributes, FileKind, NewData, NewKey, WrappedKey};
-use dfs_common::{ClusterId, DataId, Error, InodeId, Result, SessionId, VolumeId};
+use dfs_common::wire::keys::{KeyClaim, KeyRequest, KeyResponse, KeyUse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::namespace::{
+    Attributes, FileAttributes, FileKind, NamespaceAnswer, NamespaceRead, NewData, NewKey, WrappedKey,
+};
+use dfs_common::{ClusterId, DataId, Error, ErrorCode, InodeId, KeyRevision, Result, RetryClass, SessionId, VolumeId};
 use dfs_crypto::block::BlockCipher;
-use dfs_crypto::{KeyBinding, Keyring};
+use dfs_crypto::{Keks, KeyBinding, Keyring, Recipient};
+use dfs_net::GroupLeader;
 use lru::LruCache;
 use parking_lot::Mutex;
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout_at};
+
+use crate::meta::{Leader, mismatch};
 
 /// Ciphers in the cache. Each takes about a kilobyte, so all take a few megabytes.
 const KEPT: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
@@ -17,22 +32,86 @@ const KEPT: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
 /// Directories whose volume is remembered. The first create in a forgotten one is sent twice.
 const DIRECTORIES: NonZeroUsize = NonZeroUsize::new(16_384).unwrap();
 
+/// How often a file's key and its volume's KEKs are fetched again, if rotations keep overtaking.
+const ROUNDS: u32 = 3;
+
 type Ciphers = LruCache<(VolumeId, DataId), (WrappedKey, Arc<BlockCipher>)>;
 
-pub(crate) struct Keys {
-    cluster: ClusterId,
+#[derive(Debug, thiserror::Error)]
+enum Reason {
+    #[error("inode {0} is shredded: its key is destroyed; remove the file")]
+    Shredded(InodeId),
+    #[error("the key of inode {0} is wrapped by version {1}, which this client cannot get; see: dfs keys list")]
+    NoVersion(InodeId, u32),
+    #[error("this cluster has a key service; add its [[keys]] to cluster.toml, and mount again")]
+    NotConfigured,
+    #[error("the keys of volume {0} are not fetched yet")]
+    NotFetched(VolumeId),
+    #[error("an earlier request to the key service is still unanswered; see: dfs keys status")]
+    Waiting,
+}
+
+impl dfs_common::Reason for Reason {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::Shredded(_) | Self::NoVersion(..) | Self::NotConfigured => ErrorCode::NoKey,
+            Self::NotFetched(_) => ErrorCode::KeyMisbound,
+            Self::Waiting => ErrorCode::Timeout,
+        }
+    }
+}
+
+/// The last fetch of a volume's KEKs.
+#[derive(Clone, Copy)]
+struct Fetched {
+    claim: KeyClaim,
+    /// When the key service would begin a new version.
+    current_until: Instant,
+    /// A file was created after that.
+    is_due: bool,
+}
+
+struct Known {
     ring: Keyring,
+    fetched: BTreeMap<VolumeId, Fetched>,
+    /// The last revision that the metadata leader has named, and the last that was followed.
+    announced: KeyRevision,
+    followed: KeyRevision,
+}
+
+/// The keys of a mount or a tool.
+pub struct Keys {
+    cluster: ClusterId,
+    service: Option<GroupLeader>,
+    /// One fetch at a time, so that an old answer never replaces a newer one.
+    turn: Semaphore,
+    known: Mutex<Known>,
+    outdated: Notify,
     ciphers: Mutex<Ciphers>,
     /// Only directories outside the default volume. These never change their volume.
     volumes: Mutex<LruCache<InodeId, VolumeId>>,
     next_number: AtomicU64,
 }
 
+impl std::fmt::Debug for Keys {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Keys(..)")
+    }
+}
+
 impl Keys {
-    pub(crate) fn new(cluster: ClusterId, ring: Keyring) -> Self {
+    pub(crate) fn new(cluster: ClusterId, ring: Keyring, service: Option<GroupLeader>) -> Self {
         Self {
             cluster,
-            ring,
+            service,
+            turn: Semaphore::new(1),
+            known: Mutex::new(Known {
+                ring,
+                fetched: BTreeMap::new(),
+                announced: KeyRevision(0),
+                followed: KeyRevision(0),
+            }),
+            outdated: Notify::new(),
             ciphers: Mutex::new(LruCache::new(KEPT)),
             volumes: Mutex::new(LruCache::new(DIRECTORIES)),
             next_number: AtomicU64::new(1),
@@ -54,47 +133,258 @@ impl Keys {
         }
     }
 
+    /// The claim of a session that creates a file in this directory.
+    pub(crate) fn claim(&self, session: SessionId, inode: InodeId) -> KeyClaim {
+        let volume = self.volumes.lock().get(&inode).copied().unwrap_or(VolumeId::DEFAULT);
+        KeyClaim { session, volume, inode }
+    }
+
     /// Makes the key of a file that gets this reserved inode number, in a held directory. Only
     /// directories of the default volume are held.
     pub(crate) fn for_reserved(&self, session: SessionId, inode: InodeId) -> Result<NewKey> {
         let (volume, data) = (VolumeId::DEFAULT, NewData::LikeInode);
-        let wrapped = self.ring.new_file_key(self.binding(volume, data.id(session, inode)))?;
+        let wrapped = self.new_key(session, self.binding(volume, data.id(session, inode)))?;
         Ok(NewKey { volume, data, wrapped })
     }
 
     /// Makes the key of a file in this directory whose inode number the group will choose.
     pub(crate) fn for_unnumbered(&self, origin: SessionId, directory: InodeId) -> Result<NewKey> {
-        let volume = self
-            .volumes
-            .lock()
-            .get(&directory)
-            .copied()
-            .unwrap_or(VolumeId::DEFAULT);
+        let volume = self.claim(origin, directory).volume;
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        let wrapped = self
-            .ring
-            .new_file_key(self.binding(volume, DataId { origin, number }))?;
+        let wrapped = self.new_key(origin, self.binding(volume, DataId { origin, number }))?;
         let data = NewData::OfSession(number);
         Ok(NewKey { volume, data, wrapped })
     }
 
-    pub(crate) fn cipher(&self, attributes: &Attributes, file: &FileAttributes) -> Result<Arc<BlockCipher>> {
-        let (inode, volume, data) = (attributes.inode, attributes.volume, file.data);
-        if let Some((known, cipher)) = self.ciphers.lock().get(&(volume, data))
+    fn new_key(&self, session: SessionId, binding: KeyBinding) -> Result<WrappedKey> {
+        let mut known = self.known.lock();
+        if self.service.is_some() {
+            let fetched = known.fetched.get_mut(&binding.volume);
+            let fetched = fetched.filter(|fetched| fetched.claim.session == session);
+            let fetched = fetched.ok_or(Reason::NotFetched(binding.volume))?;
+            fetched.is_due = fetched.current_until <= Instant::now();
+        } else if known.announced > KeyRevision(0) {
+            return Err(Reason::NotConfigured.into());
+        }
+        Ok(known.ring.new_file_key(binding)?)
+    }
+
+    /// The cipher of a file, if that needs no request.
+    pub(crate) fn known_cipher(
+        &self,
+        attributes: &Attributes,
+        file: &FileAttributes,
+    ) -> Result<Option<Arc<BlockCipher>>> {
+        if let Some((known, cipher)) = self.ciphers.lock().get(&(attributes.volume, file.data))
             && *known == file.key
         {
-            return Ok(Arc::clone(cipher));
+            return Ok(Some(Arc::clone(cipher)));
         }
-        let cipher = self.ring.file_cipher(self.binding(volume, data), &file.key);
+        self.open(attributes, file, &file.key)
+    }
+
+    /// Opens `key`, which is the file's own or a newer one. `None`: its version is not here.
+    fn open(
+        &self,
+        attributes: &Attributes,
+        file: &FileAttributes,
+        key: &WrappedKey,
+    ) -> Result<Option<Arc<BlockCipher>>> {
+        let (inode, volume, data) = (attributes.inode, attributes.volume, file.data);
+        if key.bytes.is_empty() {
+            return Err(Reason::Shredded(inode).into());
+        }
+        // The lock is kept, so that no cipher is added after its version was dropped.
+        let known = self.known.lock();
+        if self.service.is_some() && !known.ring.has(volume, key.version()) {
+            return Ok(None);
+        }
+        let cipher = known.ring.file_cipher(self.binding(volume, data), key);
         let cipher = Arc::new(cipher.map_err(|error| {
             Error::from(error).context(format!(
-                "the key of inode {inode} cannot be decrypted; does files.key belong to this cluster? If so, the key \
-                 was not made for data {data} in volume {volume}"
+                "the key of inode {inode} cannot be decrypted; do files.key and [[keys]] belong to this cluster? If \
+                 so, the key was not made for data {data} in volume {volume}"
             ))
         })?);
         self.ciphers
             .lock()
             .put((volume, data), (file.key.clone(), Arc::clone(&cipher)));
-        Ok(cipher)
+        Ok(Some(cipher))
+    }
+
+    /// The cipher of a file. Fetches the volume's KEKs if they lack its version, and the file's key
+    /// if that was wrapped again since these attributes were read.
+    pub(crate) async fn cipher(
+        &self,
+        (leader, session): (&Leader, SessionId),
+        attributes: &Attributes,
+        file: &FileAttributes,
+        deadline: Instant,
+    ) -> Result<Arc<BlockCipher>> {
+        if let Some(cipher) = self.known_cipher(attributes, file)? {
+            return Ok(cipher);
+        }
+        let (inode, volume) = (attributes.inode, attributes.volume);
+        let mut key = file.key.clone();
+        for _ in 0..ROUNDS {
+            let turn = self.turn(deadline).await?;
+            if self.known.lock().ring.current(volume) < key.version() {
+                self.fetch(&turn, KeyClaim { session, volume, inode }, KeyUse::Open, deadline)
+                    .await?;
+            }
+            drop(turn);
+            if !self.known.lock().ring.has(volume, key.version()) {
+                key = present_key(leader, session, inode, deadline).await?;
+            }
+            if let Some(cipher) = self.open(attributes, file, &key)? {
+                return Ok(cipher);
+            }
+        }
+        Err(Reason::NoVersion(inode, key.kek_version).into())
+    }
+
+    /// The key of a file that moves to the volume of this directory.
+    pub(crate) async fn rewrap(
+        &self,
+        session: SessionId,
+        (old, file): (&Attributes, &FileAttributes),
+        directory: &Attributes,
+        deadline: Instant,
+    ) -> Result<WrappedKey> {
+        for &Attributes { volume, inode, .. } in [old, directory] {
+            self.prepare(KeyClaim { session, volume, inode }, deadline).await?;
+        }
+        let binding = self.binding(old.volume, file.data);
+        Ok(self.known.lock().ring.rewrap(binding, &file.key, directory.volume)?)
+    }
+
+    fn is_prepared(&self, claim: KeyClaim) -> bool {
+        let is_current = |fetched: &Fetched| fetched.claim.session == claim.session;
+        self.service.is_none() || self.known.lock().fetched.get(&claim.volume).is_some_and(is_current)
+    }
+
+    /// Fetches the KEKs of a volume, unless this session has done that.
+    pub(crate) async fn prepare(&self, claim: KeyClaim, deadline: Instant) -> Result<()> {
+        if self.is_prepared(claim) {
+            return Ok(());
+        }
+        let turn = self.turn(deadline).await?;
+        if self.is_prepared(claim) {
+            return Ok(());
+        }
+        self.fetch(&turn, claim, KeyUse::Open, deadline).await
+    }
+
+    /// Makes the next [`Self::prepare`] fetch again, because the group has refused a new key.
+    pub(crate) fn doubt(&self, volume: VolumeId) {
+        if let Some(fetched) = self.known.lock().fetched.get_mut(&volume) {
+            fetched.claim.session = SessionId::SYSTEM;
+        }
+    }
+
+    async fn turn(&self, deadline: Instant) -> Result<SemaphorePermit<'_>> {
+        let turn = timeout_at(deadline, self.turn.acquire()).await;
+        Ok(turn.ok().and_then(Result::ok).ok_or(Reason::Waiting)?)
+    }
+
+    async fn fetch(
+        &self,
+        _turn: &SemaphorePermit<'_>,
+        claim: KeyClaim,
+        purpose: KeyUse,
+        deadline: Instant,
+    ) -> Result<()> {
+        let service = self.service.as_ref().ok_or(Reason::NotConfigured)?;
+        let (recipient, volume) = (Recipient::generate()?, claim.volume);
+        let to = recipient.public_key();
+        let answer = Box::pin(service.ask(&KeyRequest::Fetch { claim, purpose, to }, deadline)).await;
+        let answer = answer.map_err(|error| error.context(format_args!("the keys of volume {volume}")))?;
+        let KeyResponse::Keks(answer) = answer else {
+            return Err(mismatch());
+        };
+        let fetched = Fetched {
+            claim,
+            current_until: Instant::now() + Duration::from_secs(answer.current_for_s.into()),
+            is_due: false,
+        };
+        self.set(volume, Keks::receive(&recipient, volume, &answer.keks)?, Some(fetched));
+        Ok(())
+    }
+
+    fn set(&self, volume: VolumeId, keks: Keks, fetched: Option<Fetched>) {
+        let mut known = self.known.lock();
+        known.fetched.remove(&volume);
+        known.fetched.extend(fetched.map(|fetched| (volume, fetched)));
+        if known.ring.set(volume, keks) {
+            self.ciphers.lock().clear();
+        }
+    }
+
+    /// See [`KeepAlive::keys`](dfs_common::wire::meta::KeepAlive::keys).
+    pub(crate) fn followed(&self) -> KeyRevision {
+        self.known.lock().followed
+    }
+
+    /// Takes the revision from the answer to a keep-alive.
+    pub(crate) fn hear(&self, session: SessionId, announced: KeyRevision) {
+        let mut known = self.known.lock();
+        known.announced = known.announced.max(announced);
+        let is_old = |fetched: &Fetched| fetched.is_due || fetched.claim.session != session;
+        if known.followed < known.announced || known.fetched.values().any(is_old) {
+            self.outdated.notify_one();
+        }
+    }
+
+    pub(crate) async fn outdated(&self) {
+        self.outdated.notified().await;
+    }
+
+    /// Fetches again what may be outdated, and then waits for `reported`: the files that were created
+    /// with earlier keys. Drops the keys of a volume that the session may no longer have.
+    pub(crate) async fn refresh(
+        &self,
+        session: SessionId,
+        deadline: Instant,
+        reported: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        if self.service.is_none() {
+            return Err(Reason::NotConfigured.into());
+        }
+        let turn = self.turn(deadline).await?;
+        let (announced, is_behind, all) = {
+            let known = self.known.lock();
+            (known.announced, known.followed < known.announced, known.fetched.clone())
+        };
+        for (volume, Fetched { claim, is_due, .. }) in all {
+            if is_behind || is_due || claim.session != session {
+                let purpose = if is_due { KeyUse::Create } else { KeyUse::Open };
+                match self
+                    .fetch(&turn, KeyClaim { session, ..claim }, purpose, deadline)
+                    .await
+                {
+                    Err(error) if error.retry_class() == RetryClass::Fatal => self.set(volume, Keks::default(), None),
+                    outcome => outcome?,
+                }
+            }
+        }
+        drop(turn);
+        reported.await?;
+        self.known.lock().followed = announced;
+        Ok(())
+    }
+}
+
+/// A file's key as the metadata group has it now. Caches keep an old one, since it is the same key.
+async fn present_key(leader: &Leader, session: SessionId, inode: InodeId, deadline: Instant) -> Result<WrappedKey> {
+    let reads = vec![NamespaceRead::GetAttributes { inode }];
+    let (request, what) = (MetaRequest::Read { session, reads }, || {
+        format!("the key of inode {inode}")
+    });
+    let MetaResponse::Read(mut answers) = leader.ask(&request, deadline, Duration::ZERO, &what).await? else {
+        return Err(mismatch());
+    };
+    match answers.pop().transpose()? {
+        Some(NamespaceAnswer::Attributes(Attributes { file: Some(file), .. })) => Ok(file.key),
+        _ => Err(mismatch()),
     }
 }

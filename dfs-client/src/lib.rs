@@ -10,7 +10,7 @@
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let config: ClusterConfig = toml::from_str(&std::fs::read_to_string("cluster.toml")?)?;
 //! let credentials = Credentials::load(&config.credentials)?;
-//! let keyring = Keyring::load(&config.credentials, config.cipher_library)?;
+//! let keyring = Keyring::of_member(&config)?;
 //! let options = ClientOptions::new(config, credentials, keyring, "an example");
 //! let client = Client::connect(options).await?;
 //!
@@ -67,6 +67,7 @@ pub use admin::AdminClient;
 pub use client::{Client, OpenDirectory};
 pub use data::allocate::Allocation;
 pub use data::holes::Seek;
+pub use keys::Keys;
 pub use locks::LockWait;
 pub use meta::{KernelCache, Showing};
 #[doc(hidden)]

@@ -266,7 +266,7 @@ impl Mount {
 
     /// Opens an inode whose attributes are fresh. `session.hold` must have been called before they
     /// were fetched. The `bool` is true if the kernel may keep what it has cached of the file.
-    pub(crate) fn attach(&self, attributes: &Attributes) -> Result<(Arc<FileState>, bool)> {
+    pub(crate) async fn attach(&self, attributes: &Attributes, deadline: Instant) -> Result<(Arc<FileState>, bool)> {
         let inode = attributes.inode;
         let data = attributes.file.as_ref().ok_or(match attributes.kind {
             FileKind::Directory => Reason::IsDirectory(inode),
@@ -276,7 +276,7 @@ impl Mount {
         if attributes.rights.is_some() && data.key.bytes.is_empty() {
             return Err(Reason::NoRights(inode).into());
         }
-        let cipher = self.session.keys.cipher(attributes, data)?;
+        let cipher = self.session.cipher(attributes, data, deadline).await?;
         let session = self.session.id();
         self.forget_foreseen();
         let mut files = self.files.lock();

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Error, ErrorCode, MetaId, Reason, Result, StorageId};
-use dfs_net::{BootInstant, BoxFuture, Endpoint};
+use dfs_common::{Error, ErrorCode, MetaId, Reason, Result, Role, StorageId};
+use dfs_net::{BootInstant, BoxFuture, Endpoint, GroupLeader};
 use tokio::time::Instant;
 
 /// The answer of a [`Transport`].
@@ -119,6 +119,14 @@ impl ClientNetwork {
                 other => Ok((other, bytes)),
             }
         })
+    }
+
+    /// `None`: there are no such servers.
+    pub(crate) fn group(&self, role: Role, servers: impl Iterator<Item = (MetaId, SocketAddr)>) -> Option<GroupLeader> {
+        match &self.link {
+            Link::Quic(endpoint) => GroupLeader::new(endpoint.clone(), role, servers),
+            Link::Memory(_) => None,
+        }
     }
 
     pub(crate) fn is_connected(&self, node: (StorageId, SocketAddr)) -> bool {

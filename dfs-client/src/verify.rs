@@ -15,7 +15,6 @@ use dfs_common::{
     BlockIndex, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, ErrorCode, Level, Result, RoutingTable, SessionId,
     StorageId,
 };
-use dfs_crypto::Keyring;
 use dfs_crypto::block::BlockCipher;
 use tokio::time::Instant;
 
@@ -71,15 +70,14 @@ impl AdminClient {
     /// # Errors
     /// `InvalidArgument` if it is not a regular file, and problems with the routing table or the
     /// key. Problems with a replica are in the report.
-    pub async fn verify_file(&self, attributes: &Attributes, ring: &Keyring) -> Result<FileReport> {
+    pub async fn verify_file(&self, attributes: &Attributes, keys: &Keys) -> Result<FileReport> {
         let places = self.locate(attributes).await?;
         let mut table = self.table().await?;
         let mut report = FileReport::default();
         let Some(file) = &attributes.file else {
             return Ok(report);
         };
-        let keys = Keys::new(self.cluster(), ring.clone());
-        let cipher = keys.cipher(attributes, file)?;
+        let cipher = self.cipher(keys, attributes, file).await?;
         let blocks = file.layout.chunk_size_bytes / BLOCK_SIZE_BYTES as u32;
         for mut place in places {
             let until = Instant::now() + CONVERGE_WITHIN;

@@ -16,8 +16,8 @@ use crate::id::{ClusterId, MetaId, NodeName};
 pub struct ClusterConfig {
     /// 32 hex digits.
     pub cluster: String,
-    /// Directory with `ca.pem`, `cert.pem`, `key.pem`, and `root.key` (clients) or `meta.key`
-    /// (metadata servers).
+    /// Directory with `ca.pem`, `cert.pem`, `key.pem`, and on metadata servers `meta.key`. Without
+    /// a key service, clients have `files.key` there.
     pub credentials: PathBuf,
     /// The library that seals and opens files and metadata.
     #[serde(default, skip_serializing_if = "CipherLibrary::is_default")]
@@ -26,6 +26,9 @@ pub struct ClusterConfig {
     pub node: Option<NodeSection>,
     /// Every metadata server.
     pub meta: Vec<MetaServer>,
+    /// Every key server. Without any, all clients share the key in `files.key`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<MetaServer>,
 }
 
 /// A library that computes AES-256-GCM. Both seal to the same bytes, so each process can have its
@@ -88,6 +91,32 @@ pub struct NodeSection {
     /// Default: on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pacing: Option<Pacing>,
+    /// Key servers only: what protects the master key. Default: files in `credentials/wrapping`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wrapper: Option<WrapperConfig>,
+}
+
+/// A device or service that wraps a key server's master key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
+pub enum WrapperConfig {
+    Pkcs11 {
+        /// The shared library of the HSM.
+        module: PathBuf,
+        /// The label of the token.
+        token: String,
+        /// A file with the user's PIN.
+        pin_file: PathBuf,
+    },
+    /// The transit engine of OpenBao or Vault.
+    OpenBao {
+        /// Where the engine is mounted, such as `https://bao.example:8200/v1/transit`.
+        url: String,
+        token_file: PathBuf,
+        /// The authorities that may have signed the server's certificate. Default: the system's.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ca_file: Option<PathBuf>,
+    },
 }
 
 /// Whether a busy server delays heavy clients, so that light ones get quick answers.
@@ -115,6 +144,11 @@ impl ClusterConfig {
     /// The metadata servers with their ids.
     pub fn meta_addresses(&self) -> impl Iterator<Item = (MetaId, SocketAddr)> + '_ {
         self.meta.iter().map(|server| (MetaId(server.id), server.address))
+    }
+
+    /// The key servers with their ids.
+    pub fn key_addresses(&self) -> impl Iterator<Item = (MetaId, SocketAddr)> + '_ {
+        self.keys.iter().map(|server| (MetaId(server.id), server.address))
     }
 }
 

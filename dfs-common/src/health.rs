@@ -54,6 +54,11 @@ codes! {
     Panicked = "PANICKED",
     OldAddress = "OLD_ADDRESS",
     RemovedFilesOpen = "REMOVED_FILES_OPEN",
+    KeysUnavailable = "KEYS_UNAVAILABLE",
+    KeyServerDown = "KEY_SERVER_DOWN",
+    KeyWrapperFailed = "KEY_WRAPPER_FAILED",
+    KeyServiceSoft = "KEY_SERVICE_SOFT",
+    NoCustodians = "NO_CUSTODIANS",
 }
 
 impl fmt::Display for HealthCode {

@@ -116,6 +116,19 @@ id! {
     /// An open file or directory of one mount.
     FileHandleId(u64)
 }
+id! {
+    /// One version of a volume's key-encryption key.
+    KekVersion(u32)
+}
+id! {
+    /// Counts how often the key service has told all mounts to fetch their keys again.
+    KeyRevision(u64)
+}
+
+impl KekVersion {
+    /// The key in `files.key`, which is the same for all volumes.
+    pub const FILES_KEY: Self = Self(1);
+}
 
 impl InodeId {
     /// The root directory. FUSE uses the same number for it.
@@ -300,6 +313,7 @@ pub enum Role {
     Storage,
     Client,
     Admin,
+    Keys,
 }
 
 impl Role {
@@ -310,6 +324,7 @@ impl Role {
             Self::Storage => "storage",
             Self::Client => "client",
             Self::Admin => "admin",
+            Self::Keys => "keys",
         }
     }
 }
@@ -324,7 +339,7 @@ impl FromStr for Role {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        [Self::Meta, Self::Storage, Self::Client, Self::Admin]
+        [Self::Meta, Self::Storage, Self::Client, Self::Admin, Self::Keys]
             .into_iter()
             .find(|role| role.as_str() == text)
             .ok_or_else(|| Unreadable::Role(text).into())

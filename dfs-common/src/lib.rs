@@ -49,8 +49,8 @@ pub use error::{Error, ErrorCode, Reason, Result, RetryClass};
 pub use health::{HealthChange, HealthCode, HealthEvent, Problem};
 pub use id::{
     ActorId, BlockIndex, CertificateIssue, ChainId, ChainTableId, ChunkId, ChunkIndex, ClusterId, DataId, Epoch,
-    FileHandleId, Hold, HoldEpoch, Incarnation, InodeId, MetaId, NodeName, RequestId, Role, RoutingVersion,
-    SequenceNumber, SessionId, StorageId, StoreId,
+    FileHandleId, Hold, HoldEpoch, Incarnation, InodeId, KekVersion, KeyRevision, MetaId, NodeName, RequestId, Role,
+    RoutingVersion, SequenceNumber, SessionId, StorageId, StoreId,
 };
 pub use layout::Layout;
 pub use level::Level;

@@ -282,6 +282,7 @@ fn messages_encode_to_their_golden_bytes() {
             clock: Timestamp::from_nanos(5),
             configured: [(MetaId(2), "10.0.0.2:7100".parse().unwrap())].into(),
             panics: Some(Panics::new(2, "index out of bounds")),
+            keys: dfs_common::KeyRevision(0),
         }),
     );
     golden.message(

@@ -15,8 +15,16 @@ pub enum CryptoError {
     BlockDoesNotOpen { chunk: ChunkIndex, block: BlockIndex },
     #[error("a sealed record cannot be decrypted: its bytes, position or key differ from when it was sealed")]
     RecordDoesNotOpen,
-    #[error("a file key wrapped by key version {kek_version} cannot be unwrapped with this cluster's root key")]
+    #[error("a file key wrapped by key version {kek_version} cannot be unwrapped")]
     KeyDoesNotOpen { kek_version: u32 },
+    #[error("this client has no key for new files in volume {0}")]
+    NoKek(dfs_common::VolumeId),
+    #[error("sealed keys cannot be decrypted: they are for another recipient, or damaged")]
+    EnvelopeDoesNotOpen,
+    #[error("nothing can be sealed to that public key")]
+    BadPublicKey,
+    #[error("these shares do not restore a key: they must be two different ones that were made together")]
+    SharesDoNotFit,
     #[error("the sealed bytes have {actual} B, expected {expected} B")]
     WrongLength { expected: usize, actual: usize },
     #[error("the operating system provides no randomness: {0}")]
@@ -45,9 +53,14 @@ impl From<CryptoError> for Error {
             CryptoError::BlockDoesNotOpen { .. }
             | CryptoError::RecordDoesNotOpen
             | CryptoError::KeyDoesNotOpen { .. }
+            | CryptoError::EnvelopeDoesNotOpen
             | CryptoError::WrongLength { .. } => ErrorCode::Corrupt,
+            CryptoError::NoKek(_) => ErrorCode::NoKey,
             CryptoError::BadCertificate(_) | CryptoError::Tls(_) => ErrorCode::Unauthorized,
-            CryptoError::File { .. } | CryptoError::BadFile { .. } => ErrorCode::InvalidArgument,
+            CryptoError::File { .. }
+            | CryptoError::BadFile { .. }
+            | CryptoError::BadPublicKey
+            | CryptoError::SharesDoNotFit => ErrorCode::InvalidArgument,
             CryptoError::NoRandomness(_) | CryptoError::Generation(_) | CryptoError::Seal => ErrorCode::Internal,
         };
         Self::new(code, error.to_string())

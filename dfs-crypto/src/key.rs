@@ -1,5 +1,6 @@
-//! The key hierarchy. Each version of the key-encryption key (KEK) is derived from the root key and
-//! wraps the data keys of files. The metadata servers' own key is derived from the root key too.
+//! The keys. A key-encryption key (KEK) wraps the data keys of files. With a key service, each volume
+//! has random KEKs of its own. Without one, a single KEK is derived from the root key. The metadata
+//! servers' own key is always derived from the root key.
 //!
 //! Only the machine that issues certificates needs the root key. Clients get a
 //! [`Keyring`](crate::Keyring), and metadata servers a [`MetaKey`]. Neither can be derived from the
@@ -42,6 +43,10 @@ macro_rules! secret {
                 Self(bytes)
             }
 
+            pub(crate) const fn bytes(&self) -> &[u8; KEY_SIZE_BYTES] {
+                &self.0
+            }
+
             /// A new key, from the operating system's randomness.
             pub fn generate() -> Result<Self> {
                 let mut bytes = [0; KEY_SIZE_BYTES];
@@ -59,6 +64,14 @@ secret! {
 secret! {
     /// Key-encryption key of one version.
     Kek
+}
+secret! {
+    /// Seals the keys of all volumes. Only key servers have it.
+    MasterKey
+}
+secret! {
+    /// Seals the versions of one volume's KEK. Only key servers have it.
+    VolumeKey
 }
 secret! {
     /// Data key of one file.
@@ -82,7 +95,7 @@ impl RootKey {
     }
 
     pub fn save(&self, path: &Path) -> Result<()> {
-        save_hex(path, &self.0)
+        save_hex(path, self.bytes())
     }
 
     #[must_use]
@@ -99,12 +112,6 @@ impl RootKey {
     }
 }
 
-impl FileKey {
-    pub(crate) const fn bytes(&self) -> &[u8; KEY_SIZE_BYTES] {
-        &self.0
-    }
-}
-
 /// What a wrapped key is bound to: it opens with nothing else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyBinding {
@@ -114,8 +121,12 @@ pub struct KeyBinding {
 }
 
 impl Kek {
-    pub(crate) const fn bytes(&self) -> &[u8; KEY_SIZE_BYTES] {
-        &self.0
+    pub fn load(path: &Path) -> Result<Self> {
+        load_hex(path).map(Self)
+    }
+
+    pub fn save(&self, path: &Path) -> Result<()> {
+        save_hex(path, self.bytes())
     }
 
     pub(crate) fn wrap(
@@ -170,7 +181,7 @@ impl MetaKey {
     }
 
     pub fn save(&self, path: &Path) -> Result<()> {
-        save_hex(path, &self.0)
+        save_hex(path, self.bytes())
     }
 
     /// Seals rows, log records and snapshots.
@@ -185,7 +196,7 @@ impl MetaKey {
     }
 }
 
-pub(crate) fn load_hex(path: &Path) -> Result<[u8; KEY_SIZE_BYTES]> {
+fn load_hex(path: &Path) -> Result<[u8; KEY_SIZE_BYTES]> {
     let text = file::read(path)?;
     let mut key = [0; KEY_SIZE_BYTES];
     hex::decode_to_slice(text.trim_ascii(), &mut key).map_err(|_| CryptoError::BadFile {
@@ -195,7 +206,7 @@ pub(crate) fn load_hex(path: &Path) -> Result<[u8; KEY_SIZE_BYTES]> {
     Ok(key)
 }
 
-pub(crate) fn save_hex(path: &Path, key: &[u8; KEY_SIZE_BYTES]) -> Result<()> {
+fn save_hex(path: &Path, key: &[u8; KEY_SIZE_BYTES]) -> Result<()> {
     // A string that grows would leave copies of the key in freed memory.
     let mut text = Zeroizing::new([b'\n'; 2 * KEY_SIZE_BYTES + 1]);
     let encoded = hex::encode_to_slice(key, &mut text[..2 * KEY_SIZE_BYTES]);

@@ -1,15 +1,18 @@
 //! Sealing, keys and identities.
 //!
 //! Clients alone seal blocks of file data ([`block`]). Metadata servers seal what they store
-//! ([`record`]). Keys form a hierarchy with one root ([`key`]). Certificates identify the members
-//! of a cluster ([`certificate`]), and their keys sign ([`signature`]). Tokens let somebody act for
-//! a user ([`token`]).
+//! ([`record`]). Keys form a hierarchy ([`key`]), whose top the [`custodians`] can restore.
+//! Certificates identify the members of a cluster ([`certificate`]), and their keys sign
+//! ([`signature`]). Tokens let somebody act for a user ([`token`]).
 
 mod aead;
 pub mod block;
 pub mod certificate;
+pub mod custodians;
+mod envelope;
 pub mod error;
 pub mod file;
+mod hierarchy;
 pub mod key;
 pub mod keyring;
 mod lthash;
@@ -21,9 +24,10 @@ pub mod token;
 
 pub use block::BlockCipher;
 pub use certificate::{CertificateAuthority, Credentials, PeerIdentity, identity_of};
+pub use envelope::Recipient;
 pub use error::{CryptoError, Result};
-pub use key::{FileKey, Kek, KeyBinding, MetaKey, RootKey};
-pub use keyring::Keyring;
+pub use key::{FileKey, Kek, KeyBinding, MasterKey, MetaKey, RootKey, VolumeKey};
+pub use keyring::{Keks, Keyring};
 pub use lthash::LtHash;
 pub use nonce::NonceSource;
 pub use record::{NameHasher, RecordSealer};

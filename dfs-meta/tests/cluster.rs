@@ -73,6 +73,7 @@ impl Cluster {
             cipher_library: CipherLibrary::default(),
             node: None,
             meta,
+            keys: Vec::new(),
         };
         for id in 1..=3 {
             let own = directory.path().join(format!("meta-{id}.credentials"));
@@ -228,6 +229,7 @@ impl User {
             closed: Vec::new(),
             report: 1,
             clock: dfs_net::wall_clock(),
+            keys: dfs_common::KeyRevision(0),
         });
         self.ask(&request).await
     }

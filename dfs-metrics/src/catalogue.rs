@@ -11,7 +11,7 @@ const META: &[Role] = &[Role::Meta];
 const STORAGE: &[Role] = &[Role::Storage];
 const MOUNTS: &[Role] = &[Role::Client];
 const SERVERS: &[Role] = &[Role::Meta, Role::Storage];
-const ALL: &[Role] = &[Role::Meta, Role::Storage, Role::Client];
+const ALL: &[Role] = &[Role::Meta, Role::Storage, Role::Client, Role::Keys];
 
 /// Part of a metric's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -52,6 +52,7 @@ fn exporters(by: &[Role]) -> String {
     let names = by.iter().map(|role| match role {
         Role::Meta => "metadata server",
         Role::Storage => "storage node",
+        Role::Keys => "key server",
         Role::Client | Role::Admin => "mount",
     });
     names.collect::<Vec<_>>().join(", ")

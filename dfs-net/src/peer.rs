@@ -251,7 +251,7 @@ impl PeerInner {
             };
             let _in_flight = match self.me.role {
                 Role::Client => window.acquire_many(size_kib as u32).await.ok(),
-                Role::Meta | Role::Storage | Role::Admin => None,
+                Role::Meta | Role::Storage | Role::Admin | Role::Keys => None,
             };
             let (send, recv) = self.open(slot, lane).await?;
             let mut send = ResetOnDrop(send);

@@ -171,7 +171,7 @@ impl Shares {
                 all: Some(Arc::clone(&self.clients)),
                 queues,
             },
-            Role::Meta | Role::Storage | Role::Admin => Share {
+            Role::Meta | Role::Storage | Role::Admin | Role::Keys => Share {
                 own: Bounds::new(|of| 2 * of.of_all_clients()),
                 all: None,
                 queues,

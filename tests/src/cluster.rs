@@ -41,6 +41,15 @@ impl DevCluster {
         Self::create(Turn::alone(), prepare)
     }
 
+    /// A cluster with more arguments for `dev up`.
+    #[must_use]
+    pub fn up_with(arguments: &[&str]) -> Self {
+        let cluster = Self::make(Turn::shared(), |_| {});
+        let up = ["dev", "up", text(&cluster.mount), "--data", text(&cluster.data)];
+        let _ = dfs([&up[..], arguments].concat()).expect_ok("dfs dev up");
+        cluster
+    }
+
     /// From now on the test mostly waits for time to pass, so another cluster may run beside it.
     pub fn mostly_waits(&mut self) {
         self.turn = None;

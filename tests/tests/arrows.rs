@@ -37,6 +37,17 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["dfs-common", "dfs-metrics", "dfs-tasks", "dfs-disk", "dfs-net"],
     ),
     (
+        "dfs-keys",
+        &[
+            "dfs-common",
+            "dfs-crypto",
+            "dfs-tasks",
+            "dfs-disk",
+            "dfs-net",
+            "dfs-consensus",
+        ],
+    ),
+    (
         "dfs-meta",
         &[
             "dfs-common",
@@ -90,6 +101,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "dfs-metrics",
             "dfs-tasks",
             "dfs-consensus",
+            "dfs-keys",
             "dfs-meta",
             "dfs-storage",
             "dfs-client",

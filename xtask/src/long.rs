@@ -64,15 +64,13 @@ const ALL: &[Long] = &[
         name: "posix",
         takes: "some hours",
         what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",
-        run: |more| {
-            let first = "test --release --workspace --test e2e -- --ignored --nocapture --test-threads 1";
-            cargo(
-                &first
-                    .split(' ')
-                    .chain(more.iter().map(String::as_str))
-                    .collect::<Vec<_>>(),
-            )
-        },
+        run: |more| ignored_tests(&with(&["--skip", "keys::"], more)),
+    },
+    Long {
+        name: "keys",
+        takes: "4 min",
+        what: "the rotation of 20,000 files under load, and OpenBao from PyPI as a wrapper",
+        run: |more| ignored_tests(&with(&["keys::"], more)),
     },
     Long {
         name: "fuzz",
@@ -87,6 +85,12 @@ const ALL: &[Long] = &[
         run: deny,
     },
 ];
+
+fn ignored_tests(more: &[String]) -> Result<()> {
+    let first = "test --release --workspace --test e2e -- --ignored --nocapture --test-threads 1";
+    let arguments = first.split(' ').chain(more.iter().map(String::as_str));
+    cargo(&arguments.collect::<Vec<_>>())
+}
 
 /// Runs a test of the client with a count, which is the one argument if there is one.
 fn client_test((variable, count): (&str, &str), test: &str, more: &[String]) -> Result<()> {

@@ -290,6 +290,61 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
              session evict`.",
         ],
     ),
+    entry(
+        HealthCode::KeysUnavailable,
+        Health::Failed,
+        "No key server hands out keys",
+        [
+            "Fewer than two of three key servers run, or none of them can open the master key.",
+            "Mounts go on with the keys that they have. A new mount, and the first use of another volume, wait \
+             and then fail.",
+            "Run `dfs keys status`. Start the key servers. If all wrappers are lost, two custodians run `dfs keys \
+             custodians recover`.",
+        ],
+    ),
+    entry(
+        HealthCode::KeyServerDown,
+        Health::Degraded,
+        "A key server has not reported for ten seconds",
+        [
+            "Its process or its machine is down, or it cannot reach the metadata leader.",
+            "Nothing, while two of three run. Keys that are destroyed meanwhile stay on its disk until it is \
+             back.",
+            "Start it with `dfs keys --config nodes/keys-N/node.toml`.",
+        ],
+    ),
+    entry(
+        HealthCode::KeyWrapperFailed,
+        Health::Degraded,
+        "A key server cannot use its HSM or other wrapper",
+        [
+            "The token is missing, the PIN is wrong, or OpenBao is sealed or unreachable.",
+            "The server gets the master key from the others, and cannot open it alone after a restart. With two \
+             such servers, no key can be destroyed.",
+            "Repair the wrapper, or give the server an empty one. It tries again every five seconds.",
+        ],
+    ),
+    entry(
+        HealthCode::KeyServiceSoft,
+        Health::Ok,
+        "The master key is protected by a file",
+        [
+            "A key server has no `[node.wrapper]`, which is the default.",
+            "Whoever reads that server's disk has the keys of all volumes. A destroyed key may survive in backups \
+             of that disk, and in its unused blocks.",
+            "Give each key server an HSM or OpenBao (docs/KEYS.md), then run `dfs keys rotate --all`.",
+        ],
+    ),
+    entry(
+        HealthCode::NoCustodians,
+        Health::Ok,
+        "Only the HSMs can open the master key",
+        [
+            "Nobody has run `dfs keys custodians init`.",
+            "If all HSMs are lost while no key server runs, no file can be read again.",
+            "Run `dfs keys custodians init --to DIR`, and give the three shares to three people.",
+        ],
+    ),
 ];
 
 /// docs/HEALTH.md

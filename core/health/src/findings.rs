@@ -4,6 +4,7 @@ use dfs_chain::{WayOut, way_out};
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::units::{is_full, readable_size};
 use dfs_common::wire::health::{AsideCause, StandsAside};
+use dfs_common::wire::keys::WrapperKind;
 use dfs_common::wire::meta::{ClusterStatus, DiskRoom, MetaStatus, Panicked, StorageStatus, WrongClock};
 use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MetaId, NodeName, StorageId};
 
@@ -24,6 +25,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.presence(id, node, duty);
         found.disk(id, node);
     }
+    found.key_service(status);
     found.environment(status);
     found.notes(status);
     if status.routing.resyncs_paused {
@@ -59,6 +61,47 @@ struct Findings(Vec<Finding>);
 impl Findings {
     fn add(&mut self, code: HealthCode, subject: &str, detail: impl Into<String>, remedy: impl Into<String>) {
         self.0.push(Finding::new(code, subject, detail.into(), remedy.into()));
+    }
+
+    fn key_service(&mut self, status: &ClusterStatus) {
+        if status.lacks_key_service {
+            let detail = "no key server hands out keys, so nobody can mount";
+            self.add(HealthCode::KeysUnavailable, "", detail, "dfs keys status");
+        }
+        for (name, report) in &status.key_servers {
+            let subject = name.to_string();
+            match report.as_ref().map(|report| &report.wrapper_fault) {
+                None => self.add(
+                    HealthCode::KeyServerDown,
+                    &subject,
+                    format!("{name} is down"),
+                    format!("start it: dfs keys --config nodes/{name}/node.toml"),
+                ),
+                Some(Some(fault)) => self.add(
+                    HealthCode::KeyWrapperFailed,
+                    &subject,
+                    format!("{name} cannot use its wrapper: {fault}"),
+                    "repair or replace the wrapper; the server tries again by itself",
+                ),
+                Some(None) => {}
+            }
+        }
+        let reports = || status.key_servers.iter().filter_map(|(_, report)| report.as_ref());
+        if reports().any(|report| report.wrapper == WrapperKind::File) {
+            self.add(
+                HealthCode::KeyServiceSoft,
+                "",
+                "key servers protect the master key with a file on their own disk, not with an HSM",
+                "give each key server a [node.wrapper]; see docs/KEYS.md",
+            );
+        } else if reports().any(|report| report.serves && !report.has_custodians) {
+            self.add(
+                HealthCode::NoCustodians,
+                "",
+                "if all HSMs are lost, all files are lost",
+                "dfs keys custodians init --to DIR",
+            );
+        }
     }
 
     fn metadata_server(&mut self, id: MetaId, server: &MetaStatus) {

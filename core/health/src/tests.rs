@@ -1,7 +1,9 @@
 //! Each code is raised by a status and cleared by a healthy one.
 #![allow(clippy::disallowed_methods, reason = "a test compares docs/HEALTH.md with the code")]
 
+use dfs_common::Role;
 use dfs_common::wire::health::{AsideCause, Muted, StandsAside};
+use dfs_common::wire::keys::{KeyReport, WrapperKind};
 use dfs_common::wire::meta::{
     ClusterStatus, DamageCount, DiskRoom, Keeper, MetaStatus, OldAddress, Panicked, Panics, StorageStatus, WrongClock,
 };
@@ -63,6 +65,8 @@ fn healthy() -> ClusterStatus {
         ports_taken: Vec::new(),
         panicked: Vec::new(),
         muted: Vec::new(),
+        key_servers: Vec::new(),
+        lacks_key_service: false,
     }
 }
 
@@ -140,7 +144,23 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
             whose,
             inode: InodeId(7),
         }),
+        HealthCode::KeysUnavailable => status.lacks_key_service = true,
+        HealthCode::KeyServerDown => status.key_servers = vec![(NodeName::new(Role::Keys, 1), None)],
+        HealthCode::KeyWrapperFailed => key_server(status).wrapper_fault = Some("no token".into()),
+        HealthCode::KeyServiceSoft => key_server(status).wrapper = WrapperKind::File,
+        HealthCode::NoCustodians => key_server(status).has_custodians = false,
     }
+}
+
+/// Adds a key server without a fault.
+fn key_server(status: &mut ClusterStatus) -> &mut KeyReport {
+    status.key_servers = vec![(NodeName::new(Role::Keys, 1), None)];
+    status.key_servers[0].1.insert(KeyReport {
+        wrapper: WrapperKind::Pkcs11,
+        wrapper_fault: None,
+        serves: true,
+        has_custodians: true,
+    })
 }
 
 #[test]

@@ -4,10 +4,11 @@
 use std::borrow::Cow;
 
 use dfs_audit::{Actor, Record, RecordedPlace};
+use dfs_common::wire::keys::{KeyEvent, list_versions};
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
 use dfs_common::{Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalName, SessionId, Timestamp, User};
 
-use crate::command::{CommandKind, Denial, HealthCommand, Outcome};
+use crate::command::{CommandKind, Denial, HealthCommand, KeyCommand, Outcome};
 
 /// Whether a request failed for lack of permission.
 #[must_use]
@@ -242,6 +243,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             let detail = format!("keeps {} bytes, {hosts} changes by hosts", settings.keep_bytes);
             ("set-audit", None, detail)
         }
+        CommandKind::Keys(KeyCommand::Record(event)) => of_keys(event),
         CommandKind::EmptyTrash(entries) => {
             let entries = entries.iter();
             return entries
@@ -251,6 +253,21 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         _ => return Vec::new(),
     };
     vec![record(action, inode, detail)]
+}
+
+fn of_keys(event: &KeyEvent) -> (&'static str, Option<InodeId>, String) {
+    match event {
+        KeyEvent::Fetch(volume) => ("fetch-keys", None, format!("volume {volume}")),
+        KeyEvent::Rotate(volume) => ("rotate-keys", None, format!("volume {volume}")),
+        KeyEvent::Shred(inode) => ("shred", Some(*inode), String::new()),
+        KeyEvent::ShredVolume(volume) => ("shred", None, format!("volume {volume}")),
+        KeyEvent::Destroy(volume, versions) => {
+            let detail = format!("volume {volume}, version {}", list_versions(versions));
+            ("destroy-keys", None, detail)
+        }
+        KeyEvent::SetCustodians => ("set-custodians", None, String::new()),
+        KeyEvent::Recover => ("recover-keys", None, String::new()),
+    }
 }
 
 fn of_user(user: &User) -> String {

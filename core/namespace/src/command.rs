@@ -4,11 +4,12 @@
 pub use dfs_chain::ClusterEvent;
 use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::keys::{KeyEvent, KeyReplacement};
 use dfs_common::wire::meta::{ChangeRequest, NodeAction, Reservation};
 use dfs_common::wire::namespace::{Attributes, NamespaceChange};
 use dfs_common::{
-    ChunkId, Error, ErrorCode, HealthCode, Hold, HoldEpoch, InodeId, Level, MetaId, MetaPlace, NodeName, Problem,
-    SessionId, StorageId, Timestamp, Token, TokenId, TokenRequest, TrashId, User, UserId, ValidName, VolumeId,
+    ChunkId, Error, ErrorCode, HealthCode, Hold, HoldEpoch, InodeId, KekVersion, Level, MetaId, MetaPlace, NodeName,
+    Problem, SessionId, StorageId, Timestamp, Token, TokenId, TokenRequest, TrashId, User, UserId, ValidName, VolumeId,
     VolumeLimits,
 };
 
@@ -149,6 +150,22 @@ pub enum CommandKind {
     Checkpoint,
     SetAudit(AuditSettings),
     Health(HealthCommand),
+    Keys(KeyCommand),
+}
+
+/// What the key service changes in the metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyCommand {
+    /// Only for the audit trail.
+    Record(KeyEvent),
+    /// Raises the revision that mounts learn with their keep-alives.
+    Announce,
+    /// A floor never falls.
+    SetFloor {
+        volume: VolumeId,
+        floor: KekVersion,
+    },
+    Replace(Vec<KeyReplacement>),
 }
 
 /// A request that the leader has refused, for the audit trail.

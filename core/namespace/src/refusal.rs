@@ -78,6 +78,8 @@ pub(crate) enum Refusal {
     KeyTooLong,
     #[error("the file's key is not wrapped for volume {0}")]
     KeyOfOtherVolume(VolumeId),
+    #[error("the key is wrapped by a retired version; volume {0} needs version {1} or later")]
+    KekRetired(VolumeId, dfs_common::KekVersion),
     #[error("data id {0} is not free")]
     DataInUse(DataId),
     #[error("the state answers this itself")]
@@ -106,7 +108,7 @@ impl Reason for Refusal {
             Self::DefaultOfFile => ErrorCode::AccessDenied,
             Self::OtherAttribute | Self::NotFromRows => ErrorCode::NotSupported,
             Self::StaleCut { .. } => ErrorCode::StaleCut,
-            Self::KeyOfOtherVolume(_) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
+            Self::KeyOfOtherVolume(_) | Self::KekRetired(..) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
             Self::KeyTooLong => ErrorCode::BadMessage,
         }
     }

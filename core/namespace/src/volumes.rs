@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{ErrorCode, InodeId, Reason, SessionId, VolumeId, VolumeLimits, VolumeUsage};
+use dfs_common::{ErrorCode, InodeId, KekVersion, Reason, SessionId, VolumeId, VolumeLimits, VolumeUsage};
 use serde::{Deserialize, Serialize};
 
 use crate::obstacle::OpResult;
@@ -112,6 +112,11 @@ pub(crate) fn account<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &Co
         }
     }
     Ok(())
+}
+
+/// The lowest version of the volume's KEK that may wrap the key of another file.
+pub(crate) fn kek_floor<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<KekVersion, StoreError> {
+    Ok(store::get(rows, &keys::kek_floor(volume))?.unwrap_or(KekVersion(0)))
 }
 
 const fn length_of(row: &InodeRow) -> u64 {

@@ -56,6 +56,8 @@ fn cluster(storage: u32, machine: impl Fn(u32) -> u8) -> ClusterStatus {
         keepers: Vec::new(),
         ports_taken: Vec::new(),
         panicked: Vec::new(),
+        key_servers: Vec::new(),
+        lacks_key_service: false,
     }
 }
 

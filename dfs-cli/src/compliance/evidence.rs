@@ -198,7 +198,7 @@ fn certificates(facts: &Facts, trusted: &BTreeSet<NodeName>) -> Sheet {
         let may = match name.role {
             Role::Admin => "administers the cluster",
             Role::Client => "is a host: it reads and changes every file, and its kernel checks its local users",
-            Role::Meta | Role::Storage => "is a server",
+            Role::Meta | Role::Storage | Role::Keys => "is a server",
         };
         let records = facts.happened.certificates.get(name).copied().unwrap_or(0);
         vec![name.to_string(), may.to_owned(), records.to_string()]

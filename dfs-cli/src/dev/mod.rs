@@ -37,7 +37,11 @@ pub(crate) fn run(verb: &DevVerb) -> Outcome {
             data,
             meta,
             storage,
-        } => up::run(mount_point, data.clone(), *meta, *storage),
+            keys,
+        } => {
+            let (meta, storage, keys) = (*meta, *storage, *keys);
+            up::run(mount_point, data.clone(), up::Counts { meta, storage, keys })
+        }
         DevVerb::Ps { data, output: format } => {
             let rows = find(data)?.processes();
             output::print(*format, &rows, || layout::print_processes(&rows))

@@ -5,7 +5,7 @@
 
 use std::fs;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use super::layout::{self, DevCluster, DevNode, MOUNT};
 use super::{known, ports};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
-use crate::init::{self, Member};
+use crate::init::{self, Member, Members};
 use crate::mounting::{self, Log};
 use crate::process::{self, Process};
 use crate::{config, files, output, runtime, status};
@@ -38,10 +38,17 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// How many lines of a failing node's log are shown.
 const LOG_LINES_SHOWN: usize = 10;
 
-const DEFAULT_META: u32 = 3;
-const DEFAULT_STORAGE: u32 = 3;
+const DEFAULT_COUNT: u32 = 3;
 
-pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, meta: Option<u32>, storage: Option<u32>) -> Outcome {
+/// How many servers of each role were asked for.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Counts {
+    pub(super) meta: Option<u32>,
+    pub(super) storage: Option<u32>,
+    pub(super) keys: Option<u32>,
+}
+
+pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, counts: Counts) -> Outcome {
     let directory = std::path::absolute(data.unwrap_or_else(known::default_directory))?;
     // Other errors are reported below.
     if let Ok(found) = fs::metadata(&directory) {
@@ -51,7 +58,7 @@ pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, meta: Option<u32>, 
     if existing {
         let cluster = DevCluster::open(&directory)?;
         check_not_running(&cluster)?;
-        check_counts(&cluster, meta, storage)?;
+        check_counts(&cluster, counts)?;
     } else {
         check_new_directory(&directory)?;
     }
@@ -70,11 +77,7 @@ pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, meta: Option<u32>, 
     if existing {
         DevCluster::open(&directory)?.nodes.iter().try_for_each(check_port)?;
     } else {
-        create(
-            &directory,
-            meta.unwrap_or(DEFAULT_META),
-            storage.unwrap_or(DEFAULT_STORAGE),
-        )?;
+        create(&directory, counts)?;
     }
     let cluster = DevCluster::open(&directory)?;
     cluster.remember_mount_point(&mount_point)?;
@@ -117,12 +120,16 @@ fn check_not_running(cluster: &DevCluster) -> Outcome<()> {
     )))
 }
 
-fn check_counts(cluster: &DevCluster, meta: Option<u32>, storage: Option<u32>) -> Outcome<()> {
-    for (role, wanted, option) in [(Role::Meta, meta, "--meta"), (Role::Storage, storage, "--storage")] {
+fn check_counts(cluster: &DevCluster, counts: Counts) -> Outcome<()> {
+    for (role, wanted) in [
+        (Role::Meta, counts.meta),
+        (Role::Storage, counts.storage),
+        (Role::Keys, counts.keys),
+    ] {
         let have = cluster.count(role);
         if wanted.is_some_and(|wanted| wanted as usize != have) {
             return Err(Failure::usage(format!(
-                "the cluster in {} has {have} {role} servers, which cannot be changed; leave out {option}, or choose another --data",
+                "the cluster in {} has {have} {role} servers, which cannot be changed; leave out --{role}, or choose another --data",
                 cluster.directory().display()
             )));
         }
@@ -169,16 +176,17 @@ fn check_port(node: &DevNode) -> Outcome<()> {
     }
 }
 
-fn create(directory: &Path, meta: u32, storage: u32) -> Outcome<()> {
-    let addresses = ports::free((meta + storage) as usize, &[]).context("no free port on 127.0.0.1")?;
-    let (meta_addresses, storage_addresses) = addresses.split_at(meta as usize);
-    let members = |addresses: &[SocketAddr]| -> Vec<Member> {
-        let numbered = (1_u64..).zip(addresses);
-        numbered.map(|(id, &address)| Member { id, address }).collect()
-    };
+fn create(directory: &Path, counts: Counts) -> Outcome<()> {
+    let counts = [counts.meta, counts.storage, counts.keys].map(|count| count.unwrap_or(DEFAULT_COUNT));
+    let addresses = ports::free(counts.iter().sum::<u32>() as usize, &[]).context("no free port on 127.0.0.1")?;
+    let mut addresses = addresses.into_iter();
+    let [meta, storage, keys] = counts.map(|count| {
+        let numbered = (1..=u64::from(count)).zip(&mut addresses);
+        numbered.map(|(id, address)| Member { id, address }).collect()
+    });
     // `cluster.toml` is written last. The next `up` would refuse a directory without it, so remove
     // an incomplete one. The directory was empty or missing before.
-    init::create(directory, &members(meta_addresses), &members(storage_addresses), None).inspect_err(|_| {
+    init::create(directory, &Members { meta, storage, keys }, None).inspect_err(|_| {
         let _ = fs::remove_dir_all(directory);
     })?;
     Ok(())

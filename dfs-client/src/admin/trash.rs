@@ -8,10 +8,10 @@ use dfs_common::wire::namespace::{
 };
 use dfs_common::wire::trash::TrashEntry;
 use dfs_common::{ErrorCode, InodeId, Result, SequenceNumber, SessionId, TrashId, ValidName, VolumeId};
-use dfs_crypto::{KeyBinding, Keyring};
 use tokio::time::Instant;
 
 use super::{AdminClient, mismatch};
+use crate::keys::Keys;
 
 /// Entries in one request.
 const PAGE: u32 = 512;
@@ -43,8 +43,8 @@ impl AdminClient {
 
     /// Restores each entry of the trash under this name in this directory. Returns the attributes
     /// of each, or why it could not be restored. Directories come back empty, as new inodes, and
-    /// stay in the trash. `ring` wraps the key of a file again if its volume is gone.
-    pub async fn restore(&self, things: &[Thing], ring: &Keyring) -> Result<Vec<Result<Attributes>>> {
+    /// stay in the trash. `keys` wraps the key of a file again if its volume is gone.
+    pub async fn restore(&self, things: &[Thing], keys: &Keys) -> Result<Vec<Result<Attributes>>> {
         let mut all = Vec::with_capacity(things.len());
         // Each part has a session of its own, because a session expires after a while.
         for things in things.chunks(PAGE as usize) {
@@ -54,7 +54,7 @@ impl AdminClient {
                 for thing in things {
                     let mut outcome = self.restore_one((session, &mut sequence), thing, None).await?;
                     if matches!(&outcome, Err(error) if error.code == ErrorCode::KeyMisbound) {
-                        outcome = match self.rewrap(session, ring, thing).await {
+                        outcome = match self.rewrap(session, keys, thing).await {
                             Ok(key) => self.restore_one((session, &mut sequence), thing, Some(key)).await?,
                             Err(error) => Err(error),
                         };
@@ -96,12 +96,7 @@ impl AdminClient {
     }
 
     /// Wraps the key of a file in the trash for the volume into which it is restored.
-    async fn rewrap(
-        &self,
-        session: SessionId,
-        ring: &Keyring,
-        (id, parent, _): &Thing,
-    ) -> Result<(VolumeId, WrappedKey)> {
+    async fn rewrap(&self, session: SessionId, keys: &Keys, (id, parent, _): &Thing) -> Result<(VolumeId, WrappedKey)> {
         let reads = [id.inode, *parent]
             .map(|inode| NamespaceRead::GetAttributes { inode })
             .to_vec();
@@ -114,12 +109,11 @@ impl AdminClient {
             return Err(mismatch("metadata server"));
         };
         let file = old.file.as_ref().ok_or_else(|| mismatch("metadata server"))?;
-        let binding = KeyBinding {
-            cluster: self.cluster(),
-            volume: old.volume,
-            data: file.data,
-        };
-        Ok((directory.volume, ring.rewrap(binding, &file.key, directory.volume)?))
+        let deadline = Instant::now() + self.deadline;
+        Ok((
+            directory.volume,
+            keys.rewrap(session, (old, file), directory, deadline).await?,
+        ))
     }
 
     /// Removes these entries for good.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::{ClusterId, Error, Result};
+use dfs_common::{ClusterId, Error, InodeId, Result, Role, UserId};
 use dfs_crypto::nonce::NonceSource;
 use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_net::{BoxFuture, Endpoint};
@@ -30,14 +30,24 @@ const TEND_IDLE_MS: u64 = FLUSH_AGE_MS;
 /// Time between two returns of write leases on closed files.
 const RETURN_EVERY: Duration = Duration::from_secs(1);
 
+/// How long a new mount waits for the key service.
+const KEYS_WAIT: Duration = Duration::from_secs(15);
+
 impl Client {
     /// Opens a session and fetches the routing table.
     pub async fn connect(options: ClientOptions) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
-        let listen = options
-            .listen
-            .unwrap_or_else(|| local_address(options.config.meta_addresses().map(|(_, address)| address)));
+        let listen = options.listen.unwrap_or_else(|| {
+            local_address(
+                options
+                    .config
+                    .meta
+                    .iter()
+                    .chain(&options.config.keys)
+                    .map(|server| server.address),
+            )
+        });
         let endpoint = Endpoint::bind(&options.credentials, listen)
             .await
             .map_err(Error::from)?;
@@ -75,9 +85,19 @@ impl Client {
             label: options.label.clone(),
             token: options.token,
         };
-        let keys = Keys::new(cluster, options.keyring);
+        let service = network.group(Role::Keys, options.config.key_addresses());
+        let keys = Keys::new(cluster, options.keyring, service);
         let session = Session::open(Arc::clone(&leader), Arc::clone(&routing), own, keys, deadline).await?;
         routing.fetch(&leader, 0, deadline).await?;
+        // So that it goes on without key servers. A user may have no right to the default volume.
+        if UserId::of(options.credentials.name()).is_none()
+            && let Err(error) = session
+                .prepare_keys(InodeId::ROOT, deadline.min(Instant::now() + KEYS_WAIT))
+                .await
+        {
+            session.end(Instant::now() + Duration::from_secs(1)).await;
+            return Err(error);
+        }
         let mount = Arc::new(Mount::new(
             Arc::clone(&session),
             Chunks::new(network.clone(), Arc::clone(&routing), Arc::clone(&session)),
@@ -132,6 +152,9 @@ fn start_tasks(mount: &Arc<Mount>, routing: &Arc<RoutingCache>, leader: &Arc<Lea
     });
     task("keep-alive", |all, stop| {
         Box::pin(Arc::clone(&all.mount.session).keep_alive(stop))
+    });
+    task("keys", |all, stop| {
+        Box::pin(Arc::clone(&all.mount.session).keep_keys(stop))
     });
     task("leases", |all, stop| {
         Box::pin(Arc::clone(&all.mount.session).keep_leases(all.mount, stop))

@@ -155,7 +155,7 @@ impl Client {
             file: None,
             armed: true,
         };
-        let (file, _) = mount.attach(&attributes)?;
+        let (file, _) = mount.attach(&attributes, mount.deadline()).await?;
         if made == Made::New {
             let mut inner = file.inner.lock();
             inner.foreign_durable = inner.unvouched;
@@ -205,7 +205,7 @@ pub(super) async fn start_opening(
     mount.session.unreported(deadline).await;
     let attributes = mount.fetch_attributes(inode, deadline).await?;
     mount.check_rights(&attributes, mode).await?;
-    let (file, keep) = mount.attach(&attributes)?;
+    let (file, keep) = mount.attach(&attributes, deadline).await?;
     opening.file = Some(file);
     Ok((opening, attributes, keep))
 }

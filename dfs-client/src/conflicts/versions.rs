@@ -114,7 +114,7 @@ impl Client {
         let file = attributes.file.as_ref().ok_or(Reason::NotRegular(inode))?;
         file.layout.check()?;
         let mount = self.mount();
-        let cipher = mount.session.keys.cipher(attributes, file)?;
+        let cipher = mount.session.cipher(attributes, file, mount.deadline()).await?;
         let kept = ChunkId::new(conflict.id.keeper(), divergence.chunk.index);
         let start = file.layout.chunk_start(divergence.chunk.index);
         let mut pieces = Vec::new();

@@ -8,6 +8,7 @@
 mod access;
 mod changes;
 mod keep_alive;
+mod keys;
 mod life;
 mod reads;
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::chain::RoutingTable;
-use crate::id::{InodeId, MetaId, RoutingVersion, SessionId};
+use crate::id::{InodeId, KeyRevision, MetaId, RoutingVersion, SessionId};
 use crate::time::Timestamp;
 
 /// Renews a session and reports its open files. The leader keeps these reports only in memory. It
@@ -29,6 +29,9 @@ pub struct KeepAlive {
     pub configured: BTreeMap<MetaId, SocketAddr>,
     /// `None`: no panics.
     pub panics: Option<Panics>,
+    /// The client has fetched its keys after it heard of this revision, and has reported all files
+    /// that it created before.
+    pub keys: KeyRevision,
 }
 
 /// Panics of a dfs process in the last hour.
@@ -64,6 +67,8 @@ pub struct KeepAliveAnswer {
     pub routing: Option<RoutingTable>,
     /// The group's present time. Timestamps of files follow it, whatever the client's clock says.
     pub time: Timestamp,
+    /// If it has risen, the client fetches its keys again.
+    pub keys: KeyRevision,
 }
 
 /// Interval at which a client renews its session.

@@ -11,6 +11,7 @@ pub use super::change::{ChangeAnswer, ChangeRequest, Shown};
 use super::health::{HealthEvents, HealthRequest, Muted, StandsAside};
 use super::hold::{HeldDirectory, HoldRequest};
 pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, PANIC_BYTES_MAX, Panics};
+use super::keys::{KeyReport, KeyServerAnswer, KeyServerRequest};
 use super::lease::{LeaseKind, LeasedAnswer, LeasedRequest, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
 use super::namespace::{NamespaceAnswer, NamespaceChange, NamespaceRead};
 use super::trash::TrashEntry;
@@ -229,6 +230,7 @@ pub enum MetaRequest {
     Health(HealthRequest),
     /// Which inode points to each of these data ids, at most [`crate::units::DATA_OWNERS_MAX`].
     DataOwners(Vec<DataId>),
+    Keys(KeyServerRequest),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -335,6 +337,7 @@ pub enum MetaResponse {
     Audit(AuditAnswer),
     HealthEvents(HealthEvents),
     DataOwners(Vec<Option<InodeId>>),
+    Keys(KeyServerAnswer),
 }
 
 impl MetaResponse {
@@ -602,6 +605,11 @@ pub struct ClusterStatus {
     pub panicked: Vec<Panicked>,
     /// Codes whose findings are muted at present.
     pub muted: Vec<Muted>,
+    /// The last report of each key server. `None`: it has been silent for some seconds. A new leader
+    /// leaves out those that it has not heard from yet.
+    pub key_servers: Vec<(NodeName, Option<KeyReport>)>,
+    /// For some seconds, no key server has reported that it serves.
+    pub lacks_key_service: bool,
 }
 
 /// Most processes with panics in one status.

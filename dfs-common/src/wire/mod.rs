@@ -13,6 +13,7 @@ mod change;
 pub mod health;
 pub mod hold;
 mod keep_alive;
+pub mod keys;
 pub mod lease;
 pub mod meta;
 pub mod namespace;
@@ -26,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 23;
+pub const PROTOCOL_VERSION: u32 = 24;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

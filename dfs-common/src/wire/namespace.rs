@@ -35,6 +35,13 @@ pub struct WrappedKey {
     pub bytes: Vec<u8>,
 }
 
+impl WrappedKey {
+    #[must_use]
+    pub const fn version(&self) -> crate::id::KekVersion {
+        crate::id::KekVersion(self.kek_version)
+    }
+}
+
 /// The key of a file that is being created, and what it is bound to.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NewKey {
@@ -528,6 +535,25 @@ pub enum NamespaceChange {
         delegated: bool,
     },
     Done,
+}
+
+impl NamespaceChange {
+    /// Whether two outcomes are equal, apart from how a file's key is wrapped. The key service
+    /// changes that without telling the session that holds the file.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        self == other || self.without_key() == other.without_key()
+    }
+
+    fn without_key(&self) -> Self {
+        let mut change = self.clone();
+        if let Self::Entry { attributes, .. } | Self::CutBegun { attributes, .. } = &mut change
+            && let Some(file) = &mut attributes.file
+        {
+            file.key = WrappedKey::default();
+        }
+        change
+    }
 }
 
 /// Reads in one request.

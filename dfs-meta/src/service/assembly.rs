@@ -15,6 +15,7 @@ use super::ask::QUEUE_MAX;
 use super::clock::Clock;
 use super::contested::Contested;
 use super::denials::Denials;
+use super::key_reports::KeyReports;
 use super::leases::Caching;
 use super::owner::Owner;
 use super::running::Running;
@@ -42,6 +43,7 @@ pub(super) struct Parts {
     pub(super) storage: Arc<dyn StorageCaller>,
     pub(super) damage: Vec<MetaDamage>,
     pub(super) witness: Option<Arc<Witness>>,
+    pub(super) key_reports: KeyReports,
 }
 
 /// Starts the background tasks and returns what requests need.
@@ -69,6 +71,7 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
         damage: parts.damage,
         denials: Denials::default(),
         witness: parts.witness,
+        key_reports: parts.key_reports.into(),
     });
     tasks::spawn(tasks, Owner { asks, usage }, &shared, shutdown);
     tasks::spawn(tasks, Expire, &shared, shutdown);

@@ -99,7 +99,7 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
     match request {
         MetaRequest::Routing { .. } => (
             "read the routing table",
-            peer.role != Role::Meta,
+            !matches!(peer.role, Role::Meta | Role::Keys),
             "clients, admins and storage nodes",
         ),
         MetaRequest::Heartbeat(heartbeat) => (
@@ -146,6 +146,7 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
         }
         // Whether this node does the resync is checked against the chain later.
         MetaRequest::ResyncDone { .. } => ("end a resync", peer.role == Role::Storage, "storage nodes"),
+        MetaRequest::Keys(_) => ("manage the keys of files", peer.role == Role::Keys, "key servers"),
         MetaRequest::Consensus { .. } => ("take part in consensus", peer.role == Role::Meta, "metadata servers"),
         _ => ("administer the cluster", peer.role == Role::Admin, "administrators"),
     }

@@ -79,6 +79,15 @@ impl Denials {
         }
     }
 
+    /// The key service has refused a request of `asker`.
+    pub(super) fn keys(&self, asker: NodeName, inode: Option<InodeId>, error: &Error) {
+        self.note(Denial {
+            action: "use-keys".to_owned(),
+            inode,
+            ..Denial::new(asker, SessionId::SYSTEM, error)
+        });
+    }
+
     fn note(&self, denial: Denial) {
         let mut waiting = self.waiting.lock();
         if waiting.denials.len() >= BATCH_MAX || waiting.denials.contains(&denial) {

@@ -14,7 +14,7 @@ use super::ask::Ask;
 use super::authorize::authorize;
 use super::shared::{Shared, not_leader};
 use super::{audit, chains, conflicts, existing, health, namespace, servers, sessions, status, tokens};
-use super::{trash, users, volumes};
+use super::{keys, trash, users, volumes};
 
 /// Longest wait for a newer routing table. Callers ask again.
 const ROUTING_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -164,6 +164,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             how,
             by,
         } => conflicts::resolve(shared, peer, (inode, conflict), (how, by), time).await,
+        MetaRequest::Keys(request) => keys::answer(shared, peer, request, time).await.map(MetaResponse::Keys),
         MetaRequest::DataOwners(data) => chains::data_owners(shared, data).await,
         MetaRequest::Trash { after, limit } => trash::list(shared, after, limit).await,
         MetaRequest::EmptyTrash(entries) => trash::empty(shared, peer, entries, time).await,

@@ -37,6 +37,7 @@ pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
         | MetaRequest::CloseSession { .. }
         | MetaRequest::KeepAlive(_) => MetadataRequest::Session,
         MetaRequest::Heartbeat(_)
+        | MetaRequest::Keys(dfs_common::wire::keys::KeyServerRequest::Report(_))
         | MetaRequest::ResyncDone { .. }
         | MetaRequest::Diverged(_)
         | MetaRequest::Reconciled { .. } => MetadataRequest::Heartbeat,

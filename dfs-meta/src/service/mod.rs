@@ -19,6 +19,8 @@ mod error;
 mod existing;
 mod health;
 mod holds;
+mod key_reports;
+mod keys;
 mod leader;
 mod leases;
 mod lock_queue;

@@ -315,6 +315,7 @@ impl Term {
             send_all: answer?,
             routing: newer(routing, message.routing),
             time,
+            keys: shared.state.key_announcement()?.revision,
         })
     }
 

@@ -21,6 +21,7 @@ use super::assembly::{Parts, assemble};
 use super::clock::Clock;
 use super::data_directory::DataDirectory;
 use super::error::{StartError, Stopped};
+use super::key_reports::KeyReports;
 use super::metrics;
 use super::observed::Observed;
 use super::replaced::Replaced;
@@ -219,6 +220,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
             }),
             damage: base.damage.lock().clone(),
             witness: Some(Arc::new(witness)),
+            key_reports: KeyReports::new(&options.config),
         },
         &tasks,
         &stop,

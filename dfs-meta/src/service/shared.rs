@@ -1,5 +1,6 @@
 //! What all requests and background tasks of this server share.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,14 +10,15 @@ use dfs_audit::Checkpoint;
 use dfs_common::conflict::{ConflictEntry, ConflictId};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::health::HealthEvents;
+use dfs_common::wire::keys::{Announcement, KeyOfFile, KeyServerAnswer};
 use dfs_common::wire::meta::{LiveSessions, MetaDamage, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, StatFs};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::trash::TrashEntry;
 use dfs_common::{
-    Capability, ClusterId, DataId, Error, Hold, Incarnation, InodeId, MetaId, NodeName, Result, RoutingTable,
-    SequenceNumber, SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User, UserId, ValidName,
-    VolumeInfo, codec,
+    Capability, ClusterId, DataId, Error, Hold, Incarnation, InodeId, KekVersion, MetaId, NodeName, Result,
+    RoutingTable, SequenceNumber, SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User, UserId,
+    ValidName, VolumeId, VolumeInfo, codec,
 };
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -27,6 +29,7 @@ use super::clock::Clock;
 use super::contested::Contested;
 use super::deadlocks::Waits;
 use super::denials::Denials;
+use super::key_reports::KeyReports;
 use super::leases::Caching;
 use super::lock_queue::LockQueue;
 use super::request_error::RequestError;
@@ -74,6 +77,10 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn has_tokens(&self) -> bool;
     fn volumes(&self) -> Result<Vec<VolumeInfo>>;
     fn has_no_inode_left(&self, directory: InodeId) -> Result<bool>;
+    fn key_announcement(&self) -> Result<Announcement>;
+    fn has_had_volume(&self, volume: VolumeId) -> bool;
+    fn key_of(&self, inode: InodeId) -> Result<Option<KeyOfFile>>;
+    fn wrapped_by(&self, volume: VolumeId, versions: &BTreeSet<KekVersion>, after: InodeId) -> Result<KeyServerAnswer>;
     fn token(&self, id: TokenId) -> Result<Option<Token>>;
     fn tokens(&self, of: Option<UserId>) -> Result<Vec<TokenInfo>>;
     fn token_signer(&self) -> Result<Option<Vec<u8>>>;
@@ -210,6 +217,23 @@ impl<S: Store> Applied for State<S> {
         Ok(Self::has_no_inode_left(self, directory)?)
     }
 
+    fn key_announcement(&self) -> Result<Announcement> {
+        Ok(Self::key_announcement(self)?)
+    }
+
+    fn has_had_volume(&self, volume: VolumeId) -> bool {
+        Self::has_had_volume(self, volume)
+    }
+
+    fn key_of(&self, inode: InodeId) -> Result<Option<KeyOfFile>> {
+        Ok(Self::key_of(self, inode)?)
+    }
+
+    fn wrapped_by(&self, volume: VolumeId, versions: &BTreeSet<KekVersion>, after: InodeId) -> Result<KeyServerAnswer> {
+        let (files, next) = Self::wrapped_by(self, volume, versions, after)?;
+        Ok(KeyServerAnswer::Files { files, next })
+    }
+
     fn token(&self, id: TokenId) -> Result<Option<Token>> {
         Ok(Self::token(self, id)?)
     }
@@ -319,6 +343,7 @@ pub(super) struct Shared {
     pub(super) denials: Denials,
     /// `None`: this server has no key, in tests.
     pub(super) witness: Option<Arc<Witness>>,
+    pub(super) key_reports: Mutex<KeyReports>,
     pub(super) wants: Wants,
     pub(super) contested: Mutex<Contested>,
     pub(super) running: Running,

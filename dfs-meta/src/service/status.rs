@@ -188,7 +188,13 @@ pub(super) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
     let ports_taken = servers.chain(nodes).collect();
     let panicked = panicked(shared, &soft, &self_reports)?;
     let old_addresses = old_addresses(shared, &soft.configured, &self_reports, &routing)?;
+    let (key_servers, lacks_key_service) = shared
+        .key_reports
+        .lock()
+        .status(engine.leadership.term, shared.clock.now());
     Ok(ClusterStatus {
+        key_servers,
+        lacks_key_service,
         cluster: shared.cluster,
         leader: engine.leadership.leader,
         term: engine.leadership.term,

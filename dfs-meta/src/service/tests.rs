@@ -236,6 +236,7 @@ impl World {
             storage: Arc::clone(&chains) as Arc<dyn StorageCaller>,
             damage: Vec::new(),
             witness: None,
+            key_reports: super::key_reports::KeyReports::default(),
         };
         let shared = assemble(parts, &tasks, &shutdown);
         Self {
@@ -417,6 +418,7 @@ impl World {
             closed: closed.to_vec(),
             report,
             clock: dfs_net::wall_clock(),
+            keys: dfs_common::KeyRevision(0),
         });
         match self.call(CLIENT, request).await {
             MetaResponse::KeepAlive(answer) => answer.send_all,

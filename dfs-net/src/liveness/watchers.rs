@@ -29,7 +29,7 @@ impl Watchers {
         if self.taken >= self.places {
             return false;
         }
-        if !matches!(name.role, Role::Meta | Role::Storage) {
+        if !matches!(name.role, Role::Meta | Role::Storage | Role::Keys) {
             // The cluster's own servers find a place, however many clients there are.
             let for_clients = self.places - self.places / 4;
             let client = peer_key(name, address);

@@ -65,7 +65,7 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
         StorageRequest::RemoveRange { cut, .. } => match peer.role {
             Role::Meta => true,
             Role::Client | Role::Admin => !in_nobodys_name && *cut != CutEpoch::GONE,
-            Role::Storage => false,
+            Role::Storage | Role::Keys => false,
         },
         StorageRequest::Forward(_)
         | StorageRequest::ForwardSync { .. }

@@ -90,7 +90,6 @@ fn work(target: &Target, threads: usize, each: impl Fn(&Path) -> io::Result<f64>
     CertificateAuthority::load(&target.data.join("ca"))?
         .issue(GREEDY)?
         .save(&credentials)?;
-    fs::copy(target.data.join("credentials/files.key"), credentials.join("files.key"))?;
     fs::copy(target.config(), &config)?;
     // The mount and the threads inherit this.
     super::compute_elsewhere();

@@ -35,6 +35,7 @@ mod growing;
 mod health;
 mod holds;
 mod holes;
+mod keys;
 mod killed;
 mod levels;
 mod linux_files;

@@ -168,12 +168,21 @@ pub(crate) fn symlink<S: Rows + ?Sized>(
 }
 
 /// Checks that a file in `volume` may have this key, which is wrapped for `bound_to`.
-pub(super) fn check_key(key: &WrappedKey, bound_to: VolumeId, volume: VolumeId) -> OpResult<()> {
+pub(super) fn check_key<R: Rows + ?Sized>(
+    rows: &R,
+    key: &WrappedKey,
+    bound_to: VolumeId,
+    volume: VolumeId,
+) -> OpResult<()> {
     if key.bytes.len() > KEY_MAX_BYTES {
         return Err(Refusal::KeyTooLong.into());
     }
     if bound_to != volume {
         return Err(Refusal::KeyOfOtherVolume(volume).into());
+    }
+    let floor = crate::volumes::kek_floor(rows, volume)?;
+    if key.version() < floor {
+        return Err(Refusal::KekRetired(volume, floor).into());
     }
     Ok(())
 }
@@ -188,7 +197,7 @@ fn regular<S: Rows + ?Sized>(
     let Some(table) = tx.context.routing.default_table else {
         return Err(Refusal::NoStorage.into());
     };
-    check_key(&key.wrapped, key.volume, volume)?;
+    check_key(tx.rows, &key.wrapped, key.volume, volume)?;
     let data = data_ids::assign(tx, key.data, inode)?;
     Ok(Body::Regular {
         length_bytes: 0,

@@ -51,7 +51,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
             && let Body::Regular { key, .. } = &mut row.body
         {
             let (bound_to, wrapped) = rewrapped.ok_or(Refusal::KeyOfOtherVolume(directory.volume))?;
-            check_key(wrapped, *bound_to, directory.volume)?;
+            check_key(tx.rows, wrapped, *bound_to, directory.volume)?;
             key.clone_from(wrapped);
             row.volume = directory.volume;
         }

@@ -17,6 +17,7 @@ mod changes;
 mod cluster;
 mod conflicts;
 mod export;
+mod file_keys;
 mod files;
 mod health;
 mod machine;

@@ -10,6 +10,7 @@
 //! | `m` 0x04 | the secret with which capabilities are made |
 //! | `m` 0x05 | the key that signs tokens |
 //! | `m` 0x06 | settings and last checkpoint of the audit trail |
+//! | `m` 0x07 | how often mounts were told to fetch their keys again |
 //! | `m` 0x10 | present findings and muted codes |
 //! | `f` number(8) | an event: a finding was raised or cleared |
 //! | `i` inode(8) | the inode |
@@ -30,6 +31,7 @@
 //! | `j` id(16) | a token |
 //! | `v` volume(8) | a volume |
 //! | `w` volume(8) | what a volume contains |
+//! | `y` volume(8) | the lowest version of its KEK that may wrap another key |
 //! | `e` volume(8) session(8) | bytes by which a session's files may grow there |
 //! | `g` number(8) | a segment of the audit trail |
 //! | `r` session(8) sequence(8) | the answer to a change, so that a retry does not apply it again |
@@ -46,6 +48,7 @@ pub const ROUTING: [u8; 2] = [b'm', 3];
 pub const SECRET: [u8; 2] = [b'm', 4];
 pub const SIGNER: [u8; 2] = [b'm', 5];
 pub const AUDIT: [u8; 2] = [b'm', 6];
+pub const KEY_REVISION: [u8; 2] = [b'm', 7];
 
 pub const HEALTH: [u8; 2] = [b'm', 0x10];
 
@@ -95,6 +98,10 @@ pub fn health_event(number: u64) -> Vec<u8> {
 
 pub fn inode(inode: InodeId) -> Vec<u8> {
     key(b'i', inode.0)
+}
+
+pub fn kek_floor(volume: VolumeId) -> Vec<u8> {
+    key(b'y', volume.0.into())
 }
 
 pub fn data_owner(data: DataId) -> Vec<u8> {

@@ -63,7 +63,7 @@ impl Ahead {
         let count = entries.len() as u64;
         for (entry, answer) in entries.iter().zip(answers) {
             match answer {
-                Ok(change) if change == entry.foreseen.change => {}
+                Ok(change) if change.is_like(&entry.foreseen.change) => {}
                 Ok(change) => {
                     tracing::warn!(
                         shown = ?entry.foreseen.change,

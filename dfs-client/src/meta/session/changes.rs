@@ -26,7 +26,8 @@ const REPORT_WAITS: Duration = Duration::from_secs(10);
 const HOLDS_FOR_ONE: u32 = 5;
 
 /// How often a create is repeated with another key. One repetition is needed if the volume of the
-/// directory was not known, and one if a later file was purged while the request was under way.
+/// directory was not known, one if a later file was purged while the request was under way, and
+/// one if the KEK was rotated.
 const KEY_RETRIES: u32 = 4;
 
 impl Session {
@@ -42,15 +43,23 @@ impl Session {
     ) -> Result<NamespaceChange> {
         if let Some((inode, _)) = op.new_key() {
             for _ in 0..KEY_RETRIES {
-                match self.change_within(None, caller, op.clone(), deadline).await {
-                    Err(error) if error.code == ErrorCode::KeyMisbound => {}
-                    outcome => return outcome,
+                let outcome = match self.prepare_keys(inode, deadline).await {
+                    Ok(()) => self.change_within(None, caller, op.clone(), deadline).await,
+                    Err(error) => Err(error),
+                };
+                if !matches!(&outcome, Err(error) if error.code == ErrorCode::KeyMisbound) {
+                    return outcome;
                 }
+                let before = self.keys.claim(self.id(), inode).volume;
                 let directory = self.ask(NamespaceRead::GetAttributes { inode }, deadline).await?;
                 if let NamespaceAnswer::Attributes(attributes) = directory {
                     self.keys.note_volume(&attributes);
+                    if attributes.volume == before {
+                        self.keys.doubt(before);
+                    }
                 }
             }
+            self.prepare_keys(inode, deadline).await?;
         }
         self.change_within(None, caller, op, deadline).await
     }

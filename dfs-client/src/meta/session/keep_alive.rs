@@ -63,6 +63,7 @@ impl Session {
             clock: asked,
             configured: self.leader.configured(),
             panics: dfs_tasks::recent(),
+            keys: self.keys.followed(),
         });
         let deadline = Instant::now() + Duration::from_millis(2 * KEEP_ALIVE_MS);
         let what = || "keep-alive".to_owned();
@@ -78,6 +79,7 @@ impl Session {
                     self.opens.lock().reported();
                 }
                 self.file_clock.learn((asked, wall_clock()), answer.time);
+                self.keys.hear(life.id, answer.keys);
                 if let Some(table) = answer.routing {
                     self.routing.learn(table);
                 }

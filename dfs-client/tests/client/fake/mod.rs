@@ -196,6 +196,7 @@ impl Cluster {
             cipher_library: CipherLibrary::default(),
             node: None,
             meta: vec![MetaServer { id: 1, address }],
+            keys: Vec::new(),
         };
         tokio::time::sleep(Duration::from_millis(20)).await;
         Self {
@@ -549,6 +550,7 @@ impl World {
                     send_all: !report.all && !in_order,
                     routing: (table.version > report.routing).then(|| table.clone()),
                     time: dfs_net::wall_clock(),
+                    keys: dfs_common::KeyRevision(0),
                 })
             }
             MetaRequest::Change(change) => {

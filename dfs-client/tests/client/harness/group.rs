@@ -163,6 +163,7 @@ impl Cluster {
                     send_all,
                     routing: newer.then(|| table.as_ref().clone()),
                     time: dfs_net::wall_clock(),
+                    keys: dfs_common::KeyRevision(0),
                 }))
             }
             MetaRequest::Change(change) => self.plain_change(change).await.map(MetaResponse::Change),

@@ -252,6 +252,7 @@ pub fn options(label: String) -> ClientOptions {
             id: 1,
             address: ([127, 0, 0, 1], 1).into(),
         }],
+        keys: Vec::new(),
     };
     let ring = Keyring::from(&RootKey::from_bytes([3; 32]));
     ClientOptions::new(config, credentials(), ring, label)

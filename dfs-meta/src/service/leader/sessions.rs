@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use dfs_common::wire::meta::{KeepAlive, Panics, SESSION_LEASE_MS};
-use dfs_common::{Error, ErrorCode, InodeId, MetaId, NodeName, Reason, SessionId, Timestamp};
+use dfs_common::{Error, ErrorCode, InodeId, KeyRevision, MetaId, NodeName, Reason, SessionId, Timestamp};
 
 use super::super::clock::Moment;
 use dfs_consensus::clocks::is_near;
@@ -91,6 +91,8 @@ struct SessionRecord {
     configured: BTreeMap<MetaId, SocketAddr>,
     /// The bugs in dfs that its client recently hit.
     panics: Option<Panics>,
+    /// See [`KeepAlive::keys`].
+    keys: KeyRevision,
 }
 
 impl SessionRecord {
@@ -107,6 +109,7 @@ impl SessionRecord {
             clock_ahead_ns: 0,
             configured: BTreeMap::new(),
             panics: None,
+            keys: KeyRevision(0),
         }
     }
 
@@ -218,6 +221,7 @@ pub(in crate::service) struct Heard {
     pub(in crate::service) client: Option<NodeName>,
     pub(in crate::service) silent_ms: u64,
     pub(in crate::service) open_files: u64,
+    pub(in crate::service) keys: KeyRevision,
 }
 
 #[derive(Debug)]
@@ -310,6 +314,7 @@ impl Sessions {
             client: session.client,
             silent_ms: now.since(session.reported),
             open_files: session.open.len() as u64,
+            keys: session.keys,
         };
         self.live.iter().map(|(&id, session)| (id, heard(session))).collect()
     }
@@ -345,6 +350,7 @@ impl Sessions {
         session.renew(now);
         let configured = message.configured.iter().take(CONFIGURED_MAX);
         session.configured = configured.map(|(&id, &at)| (id, at)).collect();
+        session.keys = message.keys;
         session.panics = message.panics.as_ref().map(Panics::checked);
         if session.report == Some(message.report) && !message.all {
             // A retry of a report whose answer was lost.
@@ -458,6 +464,7 @@ mod tests {
             closed: inodes(closed),
             report: number,
             clock: Timestamp::default(),
+            keys: dfs_common::KeyRevision(0),
         }
     }
 

@@ -46,6 +46,7 @@ async fn sessions_changes_and_reads() {
                 closed: vec![],
                 report: 7,
                 clock: dfs_net::wall_clock(),
+                keys: dfs_common::KeyRevision(0),
             }),
         )
         .await

@@ -230,6 +230,7 @@ impl Cluster {
                 id: 1,
                 address: meta_endpoint.local_address(),
             }],
+            keys: Vec::new(),
         };
         let mut cluster = Self {
             directory,

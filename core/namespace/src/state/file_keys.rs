@@ -1,0 +1,126 @@
+//! The wrapped keys of files, as the key service reads and replaces them (decision 48).
+//!
+//! A key that is wrapped again is the same key, so neither times nor leases change. Invariant: once
+//! a volume has a floor, no file there gets a key that is wrapped by a lower version. So one scan
+//! after that finds every file that needs such a version.
+
+use std::collections::BTreeSet;
+
+use dfs_common::wire::keys::{Announcement, FILE_KEYS_MAX, KeyOfFile, KeyReplacement};
+use dfs_common::{InodeId, KekVersion, KeyRevision, VolumeId};
+
+use super::applier::Applier;
+use super::machine::State;
+use crate::command::{KeyCommand, Outcome};
+use crate::rows::{Body, InodeRow};
+use crate::store::{self, Rows, Store, StoreError, keys};
+use crate::volumes::kek_floor;
+
+/// Inodes that one page of a scan reads. Commits wait for it.
+const SCANNED_MAX: usize = 256;
+
+impl<S: Store> Applier<'_, S> {
+    pub(super) fn change_keys(&mut self, command: &KeyCommand) -> Result<Outcome, StoreError> {
+        match command {
+            KeyCommand::Record(_) => {}
+            KeyCommand::Announce => {
+                let next = revision(&self.rows)?.next();
+                self.rows.put(keys::KEY_REVISION.to_vec(), store::encode(&next)?);
+            }
+            KeyCommand::SetFloor { volume, floor } => {
+                let floor = kek_floor(&self.rows, *volume)?.max(*floor);
+                self.rows.put(keys::kek_floor(*volume), store::encode(&floor)?);
+            }
+            KeyCommand::Replace(replacements) => {
+                for replacement in replacements.iter().take(FILE_KEYS_MAX) {
+                    self.replace_key(replacement)?;
+                }
+            }
+        }
+        Ok(Outcome::Administered(Ok(())))
+    }
+
+    /// Does nothing if the key has changed, or if the new one is below the floor. A later scan finds
+    /// the file then.
+    fn replace_key(&mut self, KeyReplacement { inode, old, new }: &KeyReplacement) -> Result<(), StoreError> {
+        let Some(mut row) = InodeRow::get(&self.rows, *inode)? else {
+            return Ok(());
+        };
+        let floor = kek_floor(&self.rows, row.volume)?;
+        let Body::Regular { key, .. } = &mut row.body else {
+            return Ok(());
+        };
+        match new {
+            _ if key != old => return Ok(()),
+            Some(new) if new.version() < floor || new.bytes.len() != old.bytes.len() => return Ok(()),
+            Some(new) => key.clone_from(new),
+            None => key.bytes.clear(),
+        }
+        self.rows.put(keys::inode(*inode), row.encode()?);
+        Ok(())
+    }
+}
+
+fn revision<R: Rows + ?Sized>(rows: &R) -> Result<KeyRevision, StoreError> {
+    Ok(store::get(rows, &keys::KEY_REVISION)?.unwrap_or(KeyRevision(0)))
+}
+
+fn key_of(inode: InodeId, row: InodeRow) -> Option<KeyOfFile> {
+    let Body::Regular { data, key, .. } = row.body else {
+        return None;
+    };
+    Some(KeyOfFile {
+        inode,
+        volume: row.volume,
+        data,
+        key,
+    })
+}
+
+impl<S: Store> State<S> {
+    /// The present revision, and the first session that does not exist yet.
+    pub fn key_announcement(&self) -> Result<Announcement, StoreError> {
+        let cache = self.cache.read();
+        Ok(Announcement {
+            revision: revision(&self.store)?,
+            later: cache.counters.next_session,
+        })
+    }
+
+    /// A removed volume counts too, since its files may be in the trash.
+    pub fn has_had_volume(&self, volume: VolumeId) -> bool {
+        volume < self.cache.read().counters.next_volume
+    }
+
+    pub fn key_of(&self, inode: InodeId) -> Result<Option<KeyOfFile>, StoreError> {
+        let _cache = self.cache.read();
+        Ok(InodeRow::get(&self.store, inode)?.and_then(|row| key_of(inode, row)))
+    }
+
+    /// One page of the files whose keys these versions wrap, and the inode after which to continue.
+    pub fn wrapped_by(
+        &self,
+        volume: VolumeId,
+        versions: &BTreeSet<KekVersion>,
+        after: InodeId,
+    ) -> Result<(Vec<KeyOfFile>, Option<InodeId>), StoreError> {
+        let (from, end) = (InodeId(after.0.saturating_add(1)), InodeId(u64::MAX));
+        let rows = {
+            let _cache = self.cache.read();
+            self.store.scan(&keys::inode(from), &keys::inode(end), SCANNED_MAX)?
+        };
+        let (mut files, mut last) = (Vec::new(), None);
+        for (key, value) in rows {
+            let Some(inode) = keys::inode_of(&key) else { continue };
+            let is_wanted = |file: &KeyOfFile| {
+                file.volume == volume && !file.key.bytes.is_empty() && versions.contains(&file.key.version())
+            };
+            files.extend(key_of(inode, store::decode(&key, &value)?).filter(is_wanted));
+            last = Some(inode);
+            if files.len() == FILE_KEYS_MAX {
+                break;
+            }
+        }
+        Ok((files, last))
+    }
+}

@@ -1,0 +1,267 @@
+//! `dfs keys rotate` and `dfs shred`. The key service does the work, so it goes on if the command is
+//! interrupted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use dfs_client::AdminClient;
+use dfs_client::admin::Retirement;
+use dfs_common::wire::keys::{Destruction, WrapperKind, list_versions};
+use dfs_common::{InodeId, KekVersion, VolumeId};
+use serde::Serialize;
+
+use super::show::describe;
+use super::snapshot::{Snapshot, find_volume};
+use crate::args::{ClusterArgs, ShredArgs};
+use crate::failure::{Code, Failure, Outcome};
+use crate::place::{cluster_of, on_a_mount};
+use crate::runtime::block_on;
+use crate::{config, output};
+
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+
+/// How long the evidence waits for the servers that answer to destroy their old master keys.
+const WRAPPERS_WAIT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Until {
+    Begun,
+    Destroyed,
+}
+
+#[derive(Debug, Serialize)]
+struct Evidence {
+    /// The files, or the volume.
+    shredded: Vec<String>,
+    destroyed: Vec<Destroyed>,
+    /// Key servers whose wrappers can no longer open any earlier master key.
+    confirmed_by: Vec<String>,
+    could_still_open: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Destroyed {
+    volume: VolumeId,
+    versions: BTreeSet<KekVersion>,
+    at: String,
+    by: String,
+}
+
+pub(super) async fn rotate(volume: Option<&str>, until: Until, cluster: &ClusterArgs) -> Outcome {
+    let client = config::find(cluster)?.connect_admin().await?;
+    let volumes = if let Some(name) = volume {
+        vec![find_volume(&client, name).await?]
+    } else {
+        let mut all: BTreeSet<_> = super::snapshot::volume_paths(&client).await?.into_keys().collect();
+        all.extend(Snapshot::take(&client).await?.newest()?.volumes.keys());
+        all.into_iter().collect()
+    };
+    let mut retiring = Vec::new();
+    for volume in volumes {
+        let (_, versions) = client
+            .retire_keys(Retirement::Rotate(volume))
+            .await
+            .map_err(Failure::plain)?;
+        output::line(&format!(
+            "volume {volume} has a new key; version {} is retiring",
+            list_versions(&versions)
+        ));
+        retiring.push((volume, versions));
+    }
+    if until == Until::Begun {
+        output::line("Follow it with: dfs keys list");
+        retiring.clear();
+    }
+    for (volume, versions) in retiring {
+        let done = wait(&client, volume, &versions).await?;
+        output::line(&format!(
+            "volume {volume}: the keys of {} files are wrapped again, and version {} is destroyed",
+            done.files,
+            list_versions(&versions)
+        ));
+    }
+    client.close().await;
+    Ok(Code::Ok)
+}
+
+/// Waits until these versions are destroyed, and prints the progress to stderr.
+async fn wait(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVersion>) -> Outcome<Destruction> {
+    let mut printed = Instant::now();
+    loop {
+        let snapshot = Snapshot::take(client).await?;
+        // Another server may not know yet that these versions are retiring.
+        let leader = snapshot.answers().find(|(_, status)| status.leads);
+        let known = leader.and_then(|(_, status)| status.volumes.get(&volume));
+        let known = known.filter(|known| versions.last().is_none_or(|last| *last < known.current));
+        if let Some(known) = known.filter(|known| known.retiring.is_disjoint(versions))
+            && let Some(done) = known.destroyed.as_ref().filter(|done| done.is_announced)
+        {
+            return Ok(done.clone());
+        }
+        if printed.elapsed() >= PROGRESS_EVERY {
+            printed = Instant::now();
+            let progress = known.map(|known| describe(&known.progress.clone().unwrap_or_default()));
+            let progress = progress.unwrap_or_else(|| "waiting: the key servers have no leader".to_owned());
+            output::complain(&format!("volume {volume}: {progress}"));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+pub(crate) fn shred(arguments: &ShredArgs) -> Outcome {
+    let evidence = match &arguments.volume {
+        Some(name) if !arguments.yes => {
+            return Err(Failure::usage(format!(
+                "no file in volume {name} could ever be read again; to confirm that, add --yes"
+            )));
+        }
+        Some(name) => block_on(shred_volume(name, &arguments.show.cluster))?,
+        None => block_on(shred_files(&arguments.paths, &arguments.show.cluster))?,
+    };
+    output::print(arguments.show.output, &evidence, || print(&evidence))
+}
+
+async fn shred_volume(name: &str, cluster: &ClusterArgs) -> Outcome<Evidence> {
+    let client = config::find(cluster)?.connect_admin().await?;
+    let volume = find_volume(&client, name).await?;
+    let retiring = client
+        .retire_keys(Retirement::ShredVolume(volume))
+        .await
+        .map_err(Failure::plain)?;
+    evidence(client, vec![format!("volume {name}")], [retiring].into()).await
+}
+
+async fn shred_files(paths: &[PathBuf], cluster: &ClusterArgs) -> Outcome<Evidence> {
+    let places = paths.iter().map(|path| on_a_mount(path)).collect::<Outcome<Vec<_>>>()?;
+    let (_, mount) = places.first().ok_or_else(|| Failure::usage("name a file"))?;
+    let client = cluster_of(cluster, mount)?.connect_admin().await?;
+    let mut files: BTreeMap<InodeId, &PathBuf> = BTreeMap::new();
+    for (path, other) in &places {
+        let refused = |why: &str| Failure::usage(format!("{} {why}; nothing is shredded", path.display()));
+        let within = mount.within(path).filter(|_| other == mount);
+        let within = within.ok_or_else(|| refused("is on another mount than the first file"))?;
+        let found = client.resolve(within.as_os_str().as_bytes()).await?;
+        if found.file.is_none() {
+            return Err(refused("is not a regular file"));
+        }
+        // The mount of a token begins elsewhere than the cluster, and `--cluster` may name another.
+        let seen = std::fs::symlink_metadata(path).map(|seen| std::os::unix::fs::MetadataExt::ino(&seen));
+        if seen.ok() != Some(found.inode.get()) {
+            return Err(refused("is another file at that path in the cluster"));
+        }
+        if found.nlink > 1 {
+            return Err(refused("has other names, which would become unreadable too"));
+        }
+        files.insert(found.inode, path);
+    }
+    let mut retiring: BTreeMap<VolumeId, BTreeSet<KekVersion>> = BTreeMap::new();
+    for (&inode, path) in &files {
+        let (volume, versions) = client
+            .retire_keys(Retirement::Shred(inode))
+            .await
+            .map_err(Failure::plain)?;
+        retiring.entry(volume).or_default().extend(versions);
+        std::fs::remove_file(path).with_context(|| format!("{} is shredded, but not removed", path.display()))?;
+    }
+    let names = files
+        .iter()
+        .map(|(inode, path)| format!("{} (inode {inode})", path.display()));
+    evidence(client, names.collect(), retiring).await
+}
+
+async fn evidence(
+    client: AdminClient,
+    shredded: Vec<String>,
+    retiring: BTreeMap<VolumeId, BTreeSet<KekVersion>>,
+) -> Outcome<Evidence> {
+    let (mut destroyed, mut generation) = (Vec::new(), 0);
+    for (volume, versions) in retiring {
+        let done = wait(&client, volume, &versions).await?;
+        generation = generation.max(done.generation);
+        let (at, by) = (output::utc(done.at), done.by.to_string());
+        destroyed.push(Destroyed {
+            volume,
+            versions,
+            at,
+            by,
+        });
+    }
+    let began = Instant::now();
+    let (snapshot, confirmed) = loop {
+        let snapshot = Snapshot::take(&client).await?;
+        let done = snapshot.answers().filter(|(_, status)| {
+            let knows = status.master.is_some_and(|master| master.id.generation >= generation);
+            knows && status.generations.iter().all(|&kept| kept >= generation)
+        });
+        let confirmed: Vec<_> = done.map(|(id, _)| id).collect();
+        if confirmed.len() == snapshot.answers().count() || began.elapsed() >= WRAPPERS_WAIT {
+            break (snapshot, confirmed);
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    };
+    client.close().await;
+    let late = snapshot.0.keys().filter(|id| !confirmed.contains(id));
+    let late = late.map(|id| format!("keys-{id}, until it runs and reaches its wrapper; it destroys its copy then"));
+    Ok(Evidence {
+        shredded,
+        destroyed,
+        confirmed_by: confirmed.iter().map(|id| format!("keys-{id}")).collect(),
+        could_still_open: late.chain(remaining_ways(&snapshot).map(str::to_owned)).collect(),
+    })
+}
+
+/// What else opens the data, for somebody who has kept its ciphertext and earlier metadata.
+fn remaining_ways(snapshot: &Snapshot) -> impl Iterator<Item = &'static str> {
+    let any = |fits: fn(&dfs_common::wire::keys::KeyServerStatus) -> bool| snapshot.answers().any(|(_, it)| fits(it));
+    let ways = [
+        (
+            true,
+            "a client that has kept the key: a mount that has the file open, or one that is not honest",
+        ),
+        (
+            any(|status| status.report.wrapper == WrapperKind::File),
+            "an earlier backup of a key server's data together with its credentials/wrapping",
+        ),
+        (
+            any(|status| status.report.wrapper != WrapperKind::File),
+            "an earlier backup of a key server's data together with one of its HSM or OpenBao",
+        ),
+        (
+            any(|status| status.report.has_custodians),
+            "an earlier backup of a key server's data together with two custodians' shares; to end that, run dfs keys \
+             custodians init and destroy the old shares",
+        ),
+        (
+            any(|status| status.has_files_key),
+            "files.key or root.key, if the file is older than the key service",
+        ),
+    ];
+    ways.into_iter().filter_map(|(applies, way)| applies.then_some(way))
+}
+
+fn print(evidence: &Evidence) {
+    for what in &evidence.shredded {
+        output::line(&format!("shredded   {what}"));
+    }
+    for Destroyed {
+        volume,
+        versions,
+        at,
+        by,
+    } in &evidence.destroyed
+    {
+        let versions = list_versions(versions);
+        output::line(&format!(
+            "destroyed  key version {versions} of volume {volume}, at {at}, by {by}"
+        ));
+    }
+    output::line(&format!("confirmed  {}", evidence.confirmed_by.join(", ")));
+    output::line("Backups of metadata and storage nodes no longer open it. With such backups, these still could:");
+    for way in &evidence.could_still_open {
+        output::line(&format!("  - {way}"));
+    }
+}

@@ -1,0 +1,49 @@
+//! `dfs keys setup`: adds a key service to a cluster whose clients share `files.key`.
+
+use std::path::Path;
+
+use anyhow::Context;
+use dfs_common::config::{ClusterConfig, MetaServer};
+use dfs_crypto::Keyring;
+
+use crate::failure::{Code, Failure, Outcome};
+use crate::files::{self, CLUSTER_FILE};
+use crate::{config, init, output};
+
+pub(super) fn run(directory: &Path, servers: &[String], data: Option<&str>) -> Outcome {
+    let members = init::parse_members(servers)?;
+    let path = directory.join(CLUSTER_FILE);
+    let cluster = config::read(&path)?.config;
+    if !cluster.keys.is_empty() {
+        return Err(Failure::new(format!("{} names key servers already", path.display())));
+    }
+    let keys: Vec<MetaServer> = members.iter().map(MetaServer::from).collect();
+    let mut addresses = std::collections::BTreeSet::new();
+    if !cluster
+        .meta
+        .iter()
+        .chain(&keys)
+        .all(|server| addresses.insert(server.address))
+    {
+        return Err(Failure::usage("two servers have the same address; each needs its own"));
+    }
+    let cluster = ClusterConfig { keys, ..cluster };
+    let ring = Keyring::from(&init::root_key(directory)?);
+    for member in &members {
+        let home = init::write_key_server(directory, &cluster, member, data)?;
+        // They wrap the keys of the existing files again.
+        ring.save(&home.join("credentials")).context("files.key")?;
+    }
+    let table = |server: &MetaServer| format!("\n[[keys]]\nid = {}\naddress = \"{}\"\n", server.id, server.address);
+    let tables: String = cluster.keys.iter().map(table).collect();
+    files::replace(&path, &(files::read_text(&path)? + &tables))?;
+    output::line(&format!(
+        "{} has the key servers. Next:",
+        directory.join("nodes").display()
+    ));
+    output::line("  1. copy nodes/keys-N to each machine; there: dfs keys --config node.toml");
+    output::line("  2. add the [[keys]] from cluster.toml to that of every client, and mount again everywhere");
+    output::line("  3. dfs keys rotate --all --wait");
+    output::line("  4. remove files.key from the credentials of all clients");
+    Ok(Code::Ok)
+}

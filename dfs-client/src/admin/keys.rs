@@ -1,0 +1,124 @@
+//! Calls to the key service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::keys::{KeyRequest, KeyResponse, KeyServerStatus, Master, PublicKey};
+use dfs_common::wire::namespace::{Attributes, FileAttributes};
+use dfs_common::{ErrorCode, InodeId, KekVersion, MetaId, Result, Role, VolumeId};
+use dfs_crypto::{BlockCipher, Keyring, MasterKey};
+use dfs_net::GroupLeader;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::{AdminClient, mismatch};
+use crate::keys::Keys;
+
+const STATUS_DEADLINE: Duration = Duration::from_secs(1);
+
+/// Time for a request that may use an HSM.
+const CHANGE_DEADLINE: Duration = Duration::from_secs(15);
+
+#[derive(Debug, thiserror::Error)]
+#[error("this cluster has no key service; add one: dfs keys setup --help")]
+struct NoKeyService;
+
+impl dfs_common::Reason for NoKeyService {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::NotSupported
+    }
+}
+
+/// Which versions an administrator wants destroyed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retirement {
+    /// All of a volume, whose files stay readable.
+    Rotate(VolumeId),
+    /// That of one file, which becomes unreadable.
+    Shred(InodeId),
+    /// All of a volume, whose files become unreadable.
+    ShredVolume(VolumeId),
+}
+
+impl AdminClient {
+    /// What opens the files of this cluster: `ring`, and the key service if there is one.
+    pub fn keys(&self, ring: Keyring) -> Keys {
+        Keys::new(self.cluster, ring, self.key_service().ok())
+    }
+
+    pub(crate) async fn cipher(
+        &self,
+        keys: &Keys,
+        attributes: &Attributes,
+        file: &FileAttributes,
+    ) -> Result<Arc<BlockCipher>> {
+        if let Some(cipher) = keys.known_cipher(attributes, file)? {
+            return Ok(cipher);
+        }
+        let deadline = Instant::now() + self.deadline;
+        self.in_session(async |session| keys.cipher((&self.leader, session), attributes, file, deadline).await)
+            .await
+    }
+
+    fn key_service(&self) -> Result<GroupLeader> {
+        Ok(self
+            .network
+            .group(Role::Keys, self.key_servers.iter().copied())
+            .ok_or(NoKeyService)?)
+    }
+
+    /// Asks all key servers at once, so it works without a quorum.
+    pub async fn key_servers(&self) -> Result<BTreeMap<MetaId, Result<KeyServerStatus>>> {
+        let service = Arc::new(self.key_service()?);
+        let mut asked = JoinSet::new();
+        for id in service.ids() {
+            let service = Arc::clone(&service);
+            asked.spawn(async move {
+                let status = match service.ask_one(id, &KeyRequest::Status, STATUS_DEADLINE).await {
+                    Ok(KeyResponse::Status(status)) => Ok(*status),
+                    other => other.and_then(|_| Err(mismatch("key server"))),
+                };
+                (id, status)
+            });
+        }
+        Ok(asked.join_all().await.into_iter().collect())
+    }
+
+    /// Returns the versions that the key service will destroy in the background, and their volume.
+    pub async fn retire_keys(&self, what: Retirement) -> Result<(VolumeId, BTreeSet<KekVersion>)> {
+        let request = match what {
+            Retirement::Rotate(volume) => KeyRequest::Rotate(volume),
+            Retirement::Shred(inode) => KeyRequest::Shred(inode),
+            Retirement::ShredVolume(volume) => KeyRequest::ShredVolume(volume),
+        };
+        match self.ask_key_service(&request).await? {
+            KeyResponse::Retiring(volume, versions) => Ok((volume, versions)),
+            _ => Err(mismatch("key server")),
+        }
+    }
+
+    /// From now on, the owners of this key can restore the master key, and no earlier custodians.
+    pub async fn set_custodians(&self, key: PublicKey) -> Result<()> {
+        self.ask_key_service(&KeyRequest::SetCustodians(key)).await.map(drop)
+    }
+
+    /// Gives the master key to one server, whose status names `recipient`.
+    pub async fn provide_master(
+        &self,
+        (server, recipient): (MetaId, PublicKey),
+        master: Master,
+        key: &MasterKey,
+    ) -> Result<()> {
+        let key = key.seal_to(recipient)?;
+        let (service, request) = (self.key_service()?, KeyRequest::Store { master, key });
+        service
+            .ask_one::<KeyResponse>(server, &request, CHANGE_DEADLINE)
+            .await
+            .map(drop)
+    }
+
+    async fn ask_key_service(&self, request: &KeyRequest) -> Result<KeyResponse> {
+        self.key_service()?.ask(request, Instant::now() + CHANGE_DEADLINE).await
+    }
+}

@@ -1,0 +1,328 @@
+//! Messages of the key service, and what key servers ask of the metadata group (decision 48).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::namespace::WrappedKey;
+use crate::error::Error;
+use crate::id::{DataId, InodeId, KekVersion, KeyRevision, MetaId, NodeName, SessionId};
+use crate::time::Timestamp;
+use crate::volume::VolumeId;
+
+/// Most files in one [`KeyServerRequest::Replace`], and in the answer to a
+/// [`KeyServerRequest::Scan`].
+pub const FILE_KEYS_MAX: usize = 128;
+
+/// Most versions of one volume's KEK that exist at a time.
+pub const KEK_VERSIONS_MAX: usize = 2_048;
+
+/// Interval at which a key server reports to the metadata leader.
+pub const KEY_REPORT_MS: u64 = 2_000;
+
+/// An X25519 key, to which an [`Envelope`] is sealed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublicKey(pub [u8; 32]);
+
+/// Keys that only the owner of one [`PublicKey`] can open (HPKE, RFC 9180).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Envelope {
+    pub encapsulated: Vec<u8>,
+    pub ciphertext: Vec<u8>,
+}
+
+/// Names a master key. Each destruction of keys begins a new generation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct MasterId {
+    pub generation: u64,
+    /// A hash of the key. Two leaders may each have made a key of one generation.
+    pub fingerprint: [u8; 16],
+}
+
+impl fmt::Display for MasterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{:032x}", self.generation, u128::from_be_bytes(self.fingerprint))
+    }
+}
+
+/// A master key, and the custodians for whom each key server keeps a copy of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Master {
+    pub id: MasterId,
+    pub custodians: Option<PublicKey>,
+}
+
+/// Why a client wants the keys of a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyUse {
+    Open,
+    /// Begins a new version if the current one is a day old.
+    Create,
+}
+
+/// The keys that a session asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyClaim {
+    pub session: SessionId,
+    pub volume: VolumeId,
+    /// Something in the volume that the session's user may read or write. Hosts need none.
+    pub inode: InodeId,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyRequest {
+    // Clients and administrators.
+    /// All versions of a volume's KEK.
+    Fetch {
+        claim: KeyClaim,
+        purpose: KeyUse,
+        to: PublicKey,
+    },
+
+    // Administrators.
+    /// What this server knows. Every server answers, also without a quorum. Key servers ask too.
+    Status,
+    /// Begins a new version, and retires all earlier ones.
+    Rotate(VolumeId),
+    /// Erases a file's wrapped key, and retires the version that has wrapped it.
+    Shred(InodeId),
+    /// Erases the wrapped keys of all files in a volume, and retires all its versions.
+    ShredVolume(VolumeId),
+    /// Begins a new master key, with a copy for these custodians.
+    SetCustodians(PublicKey),
+    /// A master key for this server, sealed to [`KeyServerStatus::recipient`]. It comes from the
+    /// leader before it is used, or from the custodians.
+    Store {
+        master: Master,
+        key: Envelope,
+    },
+
+    // Key servers.
+    /// Asks for a master key that the sender lacks.
+    Lend {
+        id: MasterId,
+        to: PublicKey,
+    },
+    Consensus {
+        kind: u8,
+        body: Vec<u8>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyResponse {
+    Keks(VolumeKeks),
+    Status(Box<KeyServerStatus>),
+    /// These versions of that volume's KEK will be destroyed.
+    Retiring(VolumeId, BTreeSet<KekVersion>),
+    Lent(Envelope),
+    Done,
+    Consensus {
+        body: Vec<u8>,
+    },
+    /// Key servers are numbered like metadata servers, in a group of their own.
+    NotLeader {
+        leader: Option<(MetaId, SocketAddr)>,
+    },
+    Failed(Error),
+}
+
+/// The KEKs of one volume.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeKeks {
+    /// Each version with its key, in ascending order. New files use the last one.
+    pub keks: Envelope,
+    /// After this time, a client that creates files should ask again.
+    pub current_for_s: u32,
+}
+
+/// What protects the master key on one key server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum WrapperKind {
+    File,
+    Pkcs11,
+    OpenBao,
+}
+
+impl fmt::Display for WrapperKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::File => "file",
+            Self::Pkcs11 => "pkcs11",
+            Self::OpenBao => "openbao",
+        })
+    }
+}
+
+/// The condition of one key server, for `dfs health`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyReport {
+    pub wrapper: WrapperKind,
+    /// Why the last call to the wrapper failed. `None`: it worked.
+    pub wrapper_fault: Option<String>,
+    /// It leads, and has the master key.
+    pub serves: bool,
+    pub has_custodians: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyServerStatus {
+    pub report: KeyReport,
+    pub leads: bool,
+    /// The key of this process, for [`KeyRequest::Store`].
+    pub recipient: PublicKey,
+    /// The present master key, as far as this server knows.
+    pub master: Option<Master>,
+    pub has_master: bool,
+    /// Its copy of that key for the custodians.
+    pub for_custodians: Option<Envelope>,
+    /// Generations of master keys that its wrapper may be able to open.
+    pub generations: BTreeSet<u64>,
+    /// It has `files.key`, so the cluster had files before it had a key service.
+    pub has_files_key: bool,
+    pub volumes: BTreeMap<VolumeId, VolumeKeyStatus>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeKeyStatus {
+    pub current: KekVersion,
+    pub current_since: Timestamp,
+    pub versions: u32,
+    /// Versions that will be destroyed once they wrap no key any more.
+    pub retiring: BTreeSet<KekVersion>,
+    pub destroyed: Option<Destruction>,
+    /// Only the leader knows it.
+    pub progress: Option<Progress>,
+}
+
+/// The last time that versions of a volume's KEK were destroyed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Destruction {
+    pub versions: BTreeSet<KekVersion>,
+    pub at: Timestamp,
+    pub by: NodeName,
+    /// The first master key under which they never existed.
+    pub generation: u64,
+    /// Files whose keys were wrapped again, or erased, under the leader that finished it.
+    pub files: u64,
+    /// The audit trail has it, and the mounts of hosts have dropped those versions.
+    pub is_announced: bool,
+}
+
+/// How far the leader is with the retiring versions of a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    pub files: u64,
+    /// What it waits for, for people.
+    pub waits_for: Option<String>,
+}
+
+/// What a key server asks of the metadata leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyServerRequest {
+    Report(KeyReport),
+    /// Whether `asker` may have these keys. The audit trail records the answer.
+    Permit {
+        asker: NodeName,
+        claim: KeyClaim,
+    },
+    /// Adds a record to the audit trail.
+    Record {
+        asker: NodeName,
+        event: KeyEvent,
+    },
+    /// The key server has refused a request.
+    Refused {
+        asker: NodeName,
+        detail: String,
+    },
+    /// Tells all mounts to fetch their keys again.
+    Announce,
+    /// A mount of a host that has not followed this announcement yet.
+    Behind(Announcement),
+    /// From now on, no file in the volume gets a key that is wrapped by a lower version.
+    SetFloor {
+        volume: VolumeId,
+        floor: KekVersion,
+    },
+    /// Files after `after` whose keys are wrapped by one of these versions.
+    Scan {
+        volume: VolumeId,
+        versions: BTreeSet<KekVersion>,
+        after: InodeId,
+    },
+    KeyOf(InodeId),
+    Replace(Vec<KeyReplacement>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyServerAnswer {
+    Done,
+    Announced(Announcement),
+    /// Its session and label.
+    Behind(Option<(SessionId, String)>),
+    Files {
+        files: Vec<KeyOfFile>,
+        /// Where to continue. `None`: there are no more.
+        next: Option<InodeId>,
+    },
+    /// `None`: it is not a regular file.
+    KeyOf(Option<KeyOfFile>),
+}
+
+/// Sessions below `later` must reach this revision. Later ones have never had older keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Announcement {
+    pub revision: KeyRevision,
+    pub later: SessionId,
+}
+
+/// A file's wrapped key, and what it is bound to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyOfFile {
+    pub inode: InodeId,
+    pub volume: VolumeId,
+    pub data: DataId,
+    pub key: WrappedKey,
+}
+
+/// Replaces a file's wrapped key, if it is still `old`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyReplacement {
+    pub inode: InodeId,
+    pub old: WrappedKey,
+    /// `None` erases it. The inode keeps the number of the version that has wrapped it.
+    pub new: Option<WrappedKey>,
+}
+
+/// What the audit trail records about keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyEvent {
+    Fetch(VolumeId),
+    Rotate(VolumeId),
+    Shred(InodeId),
+    ShredVolume(VolumeId),
+    Destroy(VolumeId, BTreeSet<KekVersion>),
+    SetCustodians,
+    Recover,
+}
+
+/// Writes versions for people: `2, 5 to 9`.
+#[must_use]
+pub fn list_versions(versions: &BTreeSet<KekVersion>) -> String {
+    let mut runs: Vec<(u32, u32)> = Vec::new();
+    for version in versions.iter().map(|version| version.0) {
+        match runs.last_mut() {
+            Some((_, last)) if *last + 1 == version => *last = version,
+            _ => runs.push((version, version)),
+        }
+    }
+    let text = |(first, last): (u32, u32)| match last - first {
+        0 => first.to_string(),
+        _ => format!("{first} to {last}"),
+    };
+    runs.into_iter().map(text).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,72 @@
+//! Why a key server does not start, or does not do something.
+
+use std::io;
+use std::path::PathBuf;
+
+use dfs_common::{Cause, ErrorCode, InodeId, NodeName, Reason, VolumeId};
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum KeyError {
+    #[error("{0} is not among the [[keys]] of its configuration")]
+    NotMember(NodeName),
+    #[error("the data directory {0} is in use by process {1}")]
+    InUse(PathBuf, String),
+    #[error("the data directory {0} belongs to {1} of cluster {2}")]
+    Foreign(PathBuf, String, String),
+    #[error("{0}: {1}")]
+    File(PathBuf, Cause),
+    #[error("{0} stops: {1}")]
+    Stopped(NodeName, String),
+    #[error("{0} may not {1}")]
+    Forbidden(NodeName, &'static str),
+    #[error("this key server does not lead")]
+    NotLeader,
+    #[error("the key servers have no quorum: {0}")]
+    NoQuorum(Cause),
+    #[error("the keys have changed in the meantime")]
+    Changed,
+    #[error("no key server has opened the master key; see: dfs keys status")]
+    NoMaster,
+    #[error("that is not the present master key")]
+    OtherMaster,
+    #[error("a new master key needs {needed} key servers with working wrappers: {why}")]
+    TooFewWrappers { needed: usize, why: String },
+    #[error("{0}: {1}")]
+    Wrapper(String, Cause),
+    #[error("the wrapper does not answer")]
+    WrapperHangs,
+    #[error("the key service has keys for as many volumes as it can")]
+    TooManyVolumes,
+    #[error("volume {0} has too many key versions; wait for its rotation to end")]
+    TooManyVersions(VolumeId),
+    #[error("inode {0} is not a regular file")]
+    NotFile(InodeId),
+    #[error("inode {0} is older than the key service; run dfs keys rotate first")]
+    Unshreddable(InodeId),
+    #[error("another answer was expected from a server")]
+    Unexpected,
+}
+
+impl KeyError {
+    pub(crate) fn file(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        |error| Self::File(path.into(), error.into())
+    }
+}
+
+impl Reason for KeyError {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::NotMember(_) | Self::Foreign(..) | Self::OtherMaster | Self::NotFile(_) | Self::Unshreddable(_) => {
+                ErrorCode::InvalidArgument
+            }
+            Self::InUse(..) | Self::TooManyVersions(_) => ErrorCode::Busy,
+            Self::File(..) | Self::Stopped(..) => ErrorCode::Internal,
+            Self::Forbidden(..) => ErrorCode::Unauthorized,
+            Self::NotLeader => ErrorCode::NotLeader,
+            Self::NoQuorum(_) | Self::Changed | Self::NoMaster | Self::TooFewWrappers { .. } => ErrorCode::Unreachable,
+            Self::Wrapper(..) | Self::WrapperHangs => ErrorCode::NoKey,
+            Self::TooManyVolumes => ErrorCode::NoSpace,
+            Self::Unexpected => ErrorCode::BadMessage,
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The key service: a small Raft group that keeps the key-encryption keys of all volumes. It is
+//! separate from the metadata group, because whoever stores wrapped keys must not be able to unwrap
+//! them (decision 48).
+//!
+//! The replicated state (`vault`) contains only sealed keys. The master key that opens them never
+//! enters the log. Each server keeps its own copy (`masters`), wrapped by its own HSM (`wrapper`).
+//! Invariants:
+//!
+//! - A master key is used only after a majority of the servers has wrapped it durably.
+//! - A version of a KEK is destroyed only after no file needs it or can still get it (`retire`).
+//! - Each destruction begins a new master key, and every wrapper destroys what wrapped the earlier
+//!   one. So the old log and its backups no longer open.
+
+mod error;
+mod machine;
+mod masters;
+mod metadata;
+mod requests;
+mod retire;
+mod server;
+mod service;
+mod upkeep;
+mod vault;
+mod wrapper;
+
+pub use server::KeyServer;

@@ -1,0 +1,48 @@
+//! Calls to the metadata leader.
+
+use std::time::Duration;
+
+use dfs_common::wire::keys::{Announcement, KeyEvent, KeyOfFile, KeyServerAnswer, KeyServerRequest};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::{InodeId, NodeName, Result};
+use dfs_net::GroupLeader;
+use tokio::time::Instant;
+
+use crate::error::KeyError;
+
+/// Long enough for a failover.
+const DEADLINE: Duration = Duration::from_secs(6);
+
+#[derive(Debug)]
+pub(crate) struct Metadata(pub(crate) GroupLeader);
+
+impl Metadata {
+    pub(crate) async fn ask(&self, request: KeyServerRequest) -> Result<KeyServerAnswer> {
+        match self
+            .0
+            .ask(&MetaRequest::Keys(request), Instant::now() + DEADLINE)
+            .await?
+        {
+            MetaResponse::Keys(answer) => Ok(answer),
+            _ => Err(KeyError::Unexpected.into()),
+        }
+    }
+
+    pub(crate) async fn record(&self, asker: NodeName, event: KeyEvent) -> Result<()> {
+        self.ask(KeyServerRequest::Record { asker, event }).await.map(drop)
+    }
+
+    pub(crate) async fn announce(&self) -> Result<Announcement> {
+        match self.ask(KeyServerRequest::Announce).await? {
+            KeyServerAnswer::Announced(announcement) => Ok(announcement),
+            _ => Err(KeyError::Unexpected.into()),
+        }
+    }
+
+    pub(crate) async fn key_of(&self, inode: InodeId) -> Result<KeyOfFile> {
+        match self.ask(KeyServerRequest::KeyOf(inode)).await? {
+            KeyServerAnswer::KeyOf(found) => Ok(found.ok_or(KeyError::NotFile(inode))?),
+            _ => Err(KeyError::Unexpected.into()),
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Starts and stops a key server.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use dfs_common::config::{ClusterConfig, NodeSection};
+use dfs_common::format::Format;
+use dfs_common::wire::keys::{KeyRequest, KeyResponse};
+use dfs_common::{Cause, ClusterId, MetaId, NodeName, Result, Role};
+use dfs_consensus::room::Room;
+use dfs_consensus::{Consensus, RaftConsensus, RaftOptions, Transport, reset_for_rebuild};
+use dfs_crypto::{Credentials, Keyring, Recipient};
+use dfs_disk::directory::{LockedDirectory, Unusable};
+use dfs_net::{CancellationToken, Endpoint, GroupLeader};
+use dfs_tasks::keep;
+use parking_lot::Mutex;
+use tracing::{info, warn};
+
+use crate::error::KeyError;
+use crate::machine::{Hashed, Machine};
+use crate::masters::Masters;
+use crate::metadata::Metadata;
+use crate::service::KeyService;
+use crate::wrapper::Wrapper;
+use crate::{retire, upkeep};
+
+/// Version of everything in the data directory.
+const FORMAT: Format<'_> = Format {
+    version: 1,
+    upgrade: None,
+};
+
+/// The log is short, since keys change rarely.
+const SEGMENT_BYTES: u64 = 2 << 20;
+const SNAPSHOT_EVERY: u64 = 200;
+
+/// How often the server measures its disk, and checks whether consensus has stopped.
+const WATCH_EVERY: Duration = Duration::from_secs(1);
+
+/// A running key server.
+#[derive(Debug)]
+pub struct KeyServer {
+    name: NodeName,
+    endpoint: Endpoint,
+    engine: Arc<RaftConsensus>,
+    room: Arc<Room>,
+    stop: CancellationToken,
+    // Last, so that no other process can lock the directory before everything in it is closed.
+    _data: LockedDirectory,
+}
+
+impl KeyServer {
+    /// Opens the data directory, joins the group and serves. Its wrapper need not work.
+    ///
+    /// # Errors
+    /// One line that names the fault in the directory, the credentials or the port.
+    pub async fn start(config: &ClusterConfig, node: &NodeSection, listen: SocketAddr) -> Result<Self> {
+        let credentials = Credentials::load(&config.credentials)?;
+        let (cluster, name) = (credentials.cluster(), credentials.name());
+        let me = MetaId(name.number);
+        if name.role != Role::Keys || config.key_addresses().all(|(id, _)| id != me) {
+            return Err(KeyError::NotMember(name).into());
+        }
+        let data = lock(&node.data, cluster, name)?;
+        let endpoint = Endpoint::bind(&credentials, listen).await?;
+        let peers = GroupLeader::new(endpoint.clone(), Role::Keys, config.key_addresses());
+        let peers = Arc::new(peers.ok_or(KeyError::NotMember(name))?);
+        let metadata = GroupLeader::new(endpoint.clone(), Role::Meta, config.meta_addresses());
+        let wrapper = Wrapper::new(node.wrapper.as_ref(), &config.credentials);
+        let masters = Masters::open(name, node.data.join("masters"), wrapper, &config.credentials)?;
+        let (machine, room) = (Arc::new(Machine::default()), Arc::new(Room::open(&node.data)));
+
+        let directory = node.data.join("raft");
+        let start_engine = || {
+            let members = peers.ids().into_iter().collect();
+            let mut options = RaftOptions::new(cluster, me, members, directory.clone(), Arc::new(Hashed), room.clone());
+            options.segment_size_bytes = SEGMENT_BYTES;
+            (options.snapshot_every, options.keep_behind_snapshot) = (SNAPSHOT_EVERY, SNAPSHOT_EVERY);
+            RaftConsensus::start(options, Arc::new(BetweenServers(peers.clone())), machine.clone())
+        };
+        let engine = match start_engine().await {
+            Err(error) if error.wants_rebuild() => {
+                warn!(%error, "the log is put aside; this server fetches everything from the others");
+                reset_for_rebuild(&directory)?;
+                start_engine().await?
+            }
+            engine => engine?,
+        };
+        let service = Arc::new(KeyService {
+            cluster,
+            me,
+            consensus: engine.clone(),
+            vault: machine.vault.subscribe(),
+            masters,
+            recipient: Recipient::generate()?,
+            peers,
+            metadata: Metadata(metadata.ok_or(KeyError::NotMember(name))?),
+            ring: Keyring::of_member(config)?,
+            progress: Mutex::default(),
+            candidate: Mutex::default(),
+        });
+        let stop = CancellationToken::new();
+        let (serving, until) = (endpoint.clone(), stop.clone());
+        start_task("requests", &service, &stop, move |service| {
+            let (serving, until) = (serving.clone(), until.clone());
+            async move { serving.serve(service, until).await }
+        });
+        start_task("master", &service, &stop, upkeep::keep_master);
+        start_task("report", &service, &stop, upkeep::report);
+        start_task("retire", &service, &stop, retire::run);
+        info!(%name, address = %endpoint.local_address(), "the key server is up");
+        Ok(Self {
+            name,
+            endpoint,
+            engine,
+            room,
+            stop,
+            _data: data,
+        })
+    }
+
+    /// Serves until `shutdown`.
+    ///
+    /// # Errors
+    /// If the server stopped by itself because its disk failed.
+    pub async fn run_until(self, shutdown: CancellationToken) -> Result<()> {
+        let failed = async {
+            loop {
+                tokio::time::sleep(WATCH_EVERY).await;
+                let room = Arc::clone(&self.room);
+                let _ = tokio::task::spawn_blocking(move || room.look()).await;
+                if let Some(why) = self.engine.status().stopped {
+                    return why;
+                }
+            }
+        };
+        let failure = shutdown.run_until_cancelled(failed).await;
+        self.room.close();
+        self.stop.cancel();
+        self.engine.shutdown().await;
+        self.endpoint.close().await;
+        failure.map_or(Ok(()), |why| Err(KeyError::Stopped(self.name, why).into()))
+    }
+}
+
+fn start_task<F: Future<Output = ()> + Send + 'static>(
+    name: &'static str,
+    service: &Arc<KeyService>,
+    stop: &CancellationToken,
+    work: impl Fn(Arc<KeyService>) -> F + Send + 'static,
+) {
+    let (service, until) = (Arc::clone(service), stop.clone());
+    keep(name, stop.clone(), move || {
+        let running = until.clone().run_until_cancelled_owned(work(Arc::clone(&service)));
+        async move {
+            running.await;
+        }
+    });
+}
+
+fn lock(path: &Path, cluster: ClusterId, name: NodeName) -> Result<LockedDirectory, KeyError> {
+    let failed = |cause: Cause| KeyError::File(path.into(), cause);
+    LockedDirectory::open(FORMAT, path, cluster, name).map_err(|why| match why {
+        Unusable::InUse { pid } => KeyError::InUse(path.into(), pid),
+        Unusable::Foreign { cluster, node } => KeyError::Foreign(path.into(), node, cluster),
+        Unusable::Create(e) | Unusable::Lock(e) | Unusable::ReadNodeFile(e) | Unusable::WriteNodeFile(e) => {
+            failed(e.into())
+        }
+        Unusable::DamagedNodeFile(error) => failed(Cause::context("node.json is damaged", error)),
+        Unusable::Format(error) => failed(error.into()),
+    })
+}
+
+struct BetweenServers(Arc<GroupLeader>);
+
+#[async_trait]
+impl Transport for BetweenServers {
+    async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> Result<Vec<u8>> {
+        match self
+            .0
+            .ask_one(to, &KeyRequest::Consensus { kind, body }, deadline)
+            .await?
+        {
+            KeyResponse::Consensus { body } => Ok(body),
+            _ => Err(KeyError::Unexpected.into()),
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! What the requests and tasks of a key server share, and how the leader changes the vault.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::keys::{KeyReport, KeyRequest, KeyResponse, Master, Progress, PublicKey};
+use dfs_common::{ClusterId, Error, MetaId, Result, VolumeId, codec};
+use dfs_consensus::{Consensus, ConsensusError};
+use dfs_crypto::{Keyring, MasterKey, Recipient};
+use dfs_net::{GroupLeader, wall_clock};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tracing::info;
+
+use crate::error::KeyError;
+use crate::masters::Masters;
+use crate::metadata::Metadata;
+use crate::vault::{Command, Vault, Volume};
+
+const PROPOSE_DEADLINE: Duration = Duration::from_secs(3);
+
+/// For a question that another key server answers from its memory.
+pub(crate) const PEER_DEADLINE: Duration = Duration::from_secs(1);
+
+/// For another key server to wrap a master key.
+const STORE_DEADLINE: Duration = Duration::from_secs(5);
+
+pub(crate) struct KeyService {
+    pub(crate) cluster: ClusterId,
+    pub(crate) me: MetaId,
+    pub(crate) consensus: Arc<dyn Consensus>,
+    pub(crate) vault: watch::Receiver<Arc<Vault>>,
+    pub(crate) masters: Arc<Masters>,
+    pub(crate) recipient: Recipient,
+    /// All key servers, this one included.
+    pub(crate) peers: Arc<GroupLeader>,
+    pub(crate) metadata: Metadata,
+    /// It has `files.key` if the cluster is older than its key service.
+    pub(crate) ring: Keyring,
+    pub(crate) progress: Mutex<BTreeMap<VolumeId, Progress>>,
+    /// A master key that too few servers have stored. The next attempt uses it again, so that
+    /// attempts do not fill the HSMs that work.
+    pub(crate) candidate: Mutex<Option<(Master, MasterKey)>>,
+}
+
+fn without_quorum(error: ConsensusError) -> Error {
+    match error {
+        ConsensusError::NotLeader { .. } => KeyError::NotLeader.into(),
+        other => KeyError::NoQuorum(other.into()).into(),
+    }
+}
+
+impl KeyService {
+    pub(crate) fn leads(&self) -> bool {
+        self.consensus.leadership().borrow().is_self
+    }
+
+    /// What this server has applied so far.
+    pub(crate) fn known(&self) -> Arc<Vault> {
+        Arc::clone(&self.vault.borrow())
+    }
+
+    pub(crate) fn master_of(&self, vault: &Vault) -> Option<MasterKey> {
+        self.masters.key(vault.master?.id)
+    }
+
+    /// The vault with everything that was ever acknowledged, and its master key.
+    pub(crate) async fn opened(&self) -> Result<(Arc<Vault>, MasterKey)> {
+        self.consensus.read_barrier().await.map_err(without_quorum)?;
+        let vault = self.known();
+        let master = self.master_of(&vault).ok_or(KeyError::NoMaster)?;
+        Ok((vault, master))
+    }
+
+    pub(crate) fn report(&self) -> KeyReport {
+        let ((wrapper, wrapper_fault), vault) = (self.masters.condition(), self.known());
+        KeyReport {
+            wrapper,
+            wrapper_fault,
+            serves: self.leads() && self.master_of(&vault).is_some(),
+            has_custodians: vault.master.is_some_and(|master| master.custodians.is_some()),
+        }
+    }
+
+    /// Returns whether the vault still had the command's revision.
+    pub(crate) async fn propose(&self, command: &Command) -> Result<bool> {
+        let outcome = self.consensus.propose(codec::encode(command)?, PROPOSE_DEADLINE).await;
+        codec::decode(&outcome.map_err(without_quorum)?)
+    }
+
+    /// Changes one volume, which gets its first key if it has none. `change` is called again if
+    /// another change came between.
+    pub(crate) async fn change<T>(
+        &self,
+        id: VolumeId,
+        change: impl Fn(&mut Volume, &MasterKey) -> Result<T>,
+    ) -> Result<T> {
+        loop {
+            let (vault, master) = self.opened().await?;
+            let mut volume = vault.volume(id, &master, wall_clock())?;
+            let outcome = change(&mut volume, &master)?;
+            if vault.volumes.get(&id) == Some(&volume) || self.propose(&vault.put(id, volume)).await? {
+                return Ok(outcome);
+            }
+        }
+    }
+
+    /// Begins the next master key for these custodians.
+    pub(crate) async fn rekey(&self, custodians: Option<PublicKey>) -> Result<()> {
+        let before = self.known().master;
+        let (master, key) = self.next_master(before, custodians).await?;
+        let vault = self.known();
+        let command = vault.rekey(self.master_of(&vault).as_ref(), (master, &key), None)?;
+        if vault.master != before || !self.propose(&command).await? {
+            return Err(KeyError::Changed.into());
+        }
+        info!(master = %master.id, "a new master key is in use");
+        Ok(())
+    }
+
+    /// Makes the successor of a master key, and has a majority wrap it. It may be proposed only
+    /// once, and only while `before` is the present one.
+    pub(crate) async fn next_master(
+        &self,
+        before: Option<Master>,
+        custodians: Option<PublicKey>,
+    ) -> Result<(Master, MasterKey)> {
+        let generation = before.map_or(1, |master| master.id.generation + 1);
+        let fits = |(master, _): &(Master, _)| master.id.generation == generation && master.custodians == custodians;
+        let candidate = self.candidate.lock().take().filter(fits);
+        let key = candidate.map_or_else(MasterKey::generate, |(_, key)| Ok(key))?;
+        let id = key.id(generation);
+        let master = Master { id, custodians };
+        let mut stores = JoinSet::new();
+        for server in self.peers.ids() {
+            let (peers, key) = (Arc::clone(&self.peers), key.clone());
+            stores.spawn(async move {
+                let stored = store_at(&peers, server, master, &key).await;
+                stored.map_err(|error| format!("keys-{server}: {}", error.detail))
+            });
+        }
+        let needed = stores.len() / 2 + 1;
+        let (mut stored, mut failures) = (0, Vec::new());
+        while let Some(outcome) = stores.join_next().await {
+            match outcome.unwrap_or_else(|error| Err(error.to_string())) {
+                Ok(()) => stored += 1,
+                Err(why) => failures.push(why),
+            }
+            // The others get it from these once it is committed.
+            if stored == needed {
+                stores.detach_all();
+                return Ok((master, key));
+            }
+        }
+        *self.candidate.lock() = Some((master, key));
+        failures.sort();
+        let why = failures.join("; ");
+        Err(KeyError::TooFewWrappers { needed, why }.into())
+    }
+}
+
+async fn store_at(peers: &GroupLeader, server: MetaId, master: Master, key: &MasterKey) -> Result<()> {
+    let KeyResponse::Status(status) = peers.ask_one(server, &KeyRequest::Status, PEER_DEADLINE).await? else {
+        return Err(KeyError::Unexpected.into());
+    };
+    let key = key.seal_to(status.recipient)?;
+    let request = KeyRequest::Store { master, key };
+    peers
+        .ask_one::<KeyResponse>(server, &request, STORE_DEADLINE)
+        .await
+        .map(drop)
+}

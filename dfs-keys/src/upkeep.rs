@@ -1,0 +1,95 @@
+//! The tasks of every key server: to have the present master key and no other, and to report to the
+//! metadata leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::Result;
+use dfs_common::wire::keys::{KEY_REPORT_MS, KeyRequest, KeyResponse, KeyServerRequest, MasterId};
+use dfs_crypto::MasterKey;
+use tracing::{debug, info, warn};
+
+use crate::error::KeyError;
+use crate::service::{KeyService, PEER_DEADLINE};
+
+/// Pause after a failure. It doubles with each further one.
+const RETRY_MIN: Duration = Duration::from_millis(250);
+const RETRY_MAX: Duration = Duration::from_secs(5);
+
+/// Uses the wrapper only when the master key has changed, or until an earlier use succeeds.
+pub(crate) async fn keep_master(service: Arc<KeyService>) {
+    let (mut vault, mut leadership) = (service.vault.clone(), service.consensus.leadership());
+    let (mut pause, mut logged) = (RETRY_MIN, None);
+    loop {
+        vault.mark_unchanged();
+        leadership.mark_unchanged();
+        let failure = service.tend_master().await.err();
+        match &failure {
+            _ if failure == logged => {}
+            Some(error) => warn!("the master key is not stored here; trying again: {}", error.detail),
+            None => info!("the master key is stored here"),
+        }
+        pause = if logged.is_some() {
+            (pause * 2).min(RETRY_MAX)
+        } else {
+            RETRY_MIN
+        };
+        logged = failure;
+        tokio::select! {
+            Ok(()) = vault.changed() => {}
+            Ok(()) = leadership.changed() => {}
+            () = tokio::time::sleep(pause), if logged.is_some() => {}
+            else => return,
+        }
+    }
+}
+
+pub(crate) async fn report(service: Arc<KeyService>) {
+    loop {
+        if let Err(error) = service.metadata.ask(KeyServerRequest::Report(service.report())).await {
+            debug!(%error, "the metadata leader has not got this server's report");
+        }
+        tokio::time::sleep(Duration::from_millis(KEY_REPORT_MS)).await;
+    }
+}
+
+impl KeyService {
+    async fn tend_master(&self) -> Result<()> {
+        let Some(master) = self.known().master else {
+            return if self.leads() { self.rekey(None).await } else { Ok(()) };
+        };
+        let mut loaded = Ok(());
+        if self.masters.key(master.id).is_none() {
+            loaded = self.masters.load(master.id).await;
+        }
+        let mut stored = Ok(());
+        if !self.masters.is_wrapped(master.id) {
+            let key = match self.masters.key(master.id) {
+                Some(key) => Some(key),
+                None => self.borrow(master.id).await,
+            };
+            stored = match key {
+                Some(key) => self.masters.store(master, key).await,
+                None => loaded.and(Err(KeyError::NoMaster.into())),
+            };
+        }
+        stored.and(self.masters.destroy_others(master.id).await)
+    }
+
+    /// Gets a master key from another server.
+    async fn borrow(&self, id: MasterId) -> Option<MasterKey> {
+        let to = self.recipient.public_key();
+        for server in self.peers.ids().into_iter().filter(|&server| server != self.me) {
+            let answer = self
+                .peers
+                .ask_one(server, &KeyRequest::Lend { id, to }, PEER_DEADLINE)
+                .await;
+            if let Ok(KeyResponse::Lent(envelope)) = answer
+                && let Ok(key) = MasterKey::receive(&self.recipient, id, &envelope)
+            {
+                return Some(key);
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,41 @@
+//! The default wrapper: a file for each key. They are outside the data directory, so that a backup
+//! of that directory does not contain them.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{ErrorKind, Write};
+use std::path::PathBuf;
+
+use dfs_common::Cause;
+use dfs_crypto::{Kek, MasterKey};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Directory(pub(super) PathBuf);
+
+impl Directory {
+    pub(super) fn wrap(&self, label: &str, master: &MasterKey) -> Result<Vec<u8>, Cause> {
+        let path = self.0.join(label);
+        if !path.try_exists()? {
+            fs::create_dir_all(&self.0)?;
+            File::open(self.0.join(".."))?.sync_all()?;
+            Kek::generate()?.save(&path)?;
+        }
+        Ok(Kek::load(&path)?.seal_master(master)?)
+    }
+
+    pub(super) fn open(&self, label: &str, wrapped: &[u8]) -> Result<MasterKey, Cause> {
+        Ok(Kek::load(&self.0.join(label))?.open_master(wrapped)?)
+    }
+
+    /// Overwrites the file first, which helps on file systems that write in place.
+    pub(super) fn destroy(&self, label: &str) -> Result<(), Cause> {
+        let path = self.0.join(label);
+        let mut file = match OpenOptions::new().write(true).open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            file => file?,
+        };
+        file.write_all(&[0; 128])?;
+        file.sync_all()?;
+        fs::remove_file(path)?;
+        Ok(File::open(&self.0)?.sync_all()?)
+    }
+}

@@ -1,0 +1,145 @@
+//! Requests of key servers. They know neither users nor files, so the metadata group decides who
+//! may have the keys of a volume, and replaces wrapped keys for them (decision 48).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::keys::{Announcement, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyServerAnswer, KeyServerRequest};
+use dfs_common::wire::meta::MetaResponse;
+use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
+use dfs_common::{ErrorCode, InodeId, NodeName, Reason, Result, SessionId, UserId, VolumeId};
+use dfs_namespace::command::{CommandKind, KeyCommand};
+use dfs_namespace::is_denial;
+
+use super::ask::Ask;
+use super::namespace;
+use super::request_error::RequestError;
+use super::shared::Shared;
+
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("{asker} uses session {session}, which another certificate opened")]
+    OfAnother { asker: NodeName, session: SessionId },
+    #[error("there is no volume {0}")]
+    NoVolume(VolumeId),
+    #[error("inode {0} is not in volume {1}")]
+    Elsewhere(InodeId, VolumeId),
+    #[error("the keys of volume {1} are refused, because the user may neither read nor write inode {0}")]
+    NoRight(InodeId, VolumeId),
+    #[error("{0}")]
+    ByKeyServer(String),
+    #[error("more than {FILE_KEYS_MAX} keys are to be replaced at once")]
+    TooMany,
+}
+
+impl Reason for Refusal {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::OfAnother { .. } | Self::ByKeyServer(_) => ErrorCode::Unauthorized,
+            Self::NoVolume(_) => ErrorCode::NotFound,
+            Self::Elsewhere(..) => ErrorCode::KeyMisbound,
+            Self::NoRight(..) => ErrorCode::AccessDenied,
+            Self::TooMany => ErrorCode::BadMessage,
+        }
+    }
+}
+
+pub(super) async fn answer(
+    shared: &Arc<Shared>,
+    server: NodeName,
+    request: KeyServerRequest,
+    time: Duration,
+) -> Result<KeyServerAnswer> {
+    let command = match request {
+        KeyServerRequest::Report(report) => {
+            let term = shared.consensus.leadership().borrow().term;
+            shared.key_reports.lock().note(term, shared.clock.now(), server, report);
+            return Ok(KeyServerAnswer::Done);
+        }
+        KeyServerRequest::Refused { asker, detail } => {
+            shared.denials.keys(asker, None, &Refusal::ByKeyServer(detail).into());
+            return Ok(KeyServerAnswer::Done);
+        }
+        KeyServerRequest::Behind(announcement) => return behind(shared, announcement).await,
+        KeyServerRequest::KeyOf(inode) => {
+            shared.consensus.read_barrier().await?;
+            return shared.state.key_of(inode).map(KeyServerAnswer::KeyOf);
+        }
+        KeyServerRequest::Scan {
+            volume,
+            versions,
+            after,
+        } => {
+            shared.consensus.read_barrier().await?;
+            return shared
+                .blocking(move |state| state.wrapped_by(volume, &versions, after))
+                .await;
+        }
+        KeyServerRequest::Announce => {
+            shared.administer(CommandKind::Keys(KeyCommand::Announce), time).await?;
+            return shared.state.key_announcement().map(KeyServerAnswer::Announced);
+        }
+        KeyServerRequest::Permit { asker, claim } => {
+            permit(shared, asker, claim, time).await.inspect_err(|error| {
+                if is_denial(error.code) || error.code == ErrorCode::KeyMisbound {
+                    shared.denials.keys(asker, Some(claim.inode), error);
+                }
+            })?;
+            record(asker, KeyEvent::Fetch(claim.volume))
+        }
+        KeyServerRequest::Record { asker, event } => record(asker, event),
+        KeyServerRequest::SetFloor { volume, floor } => CommandKind::Keys(KeyCommand::SetFloor { volume, floor }),
+        KeyServerRequest::Replace(all) if all.len() > FILE_KEYS_MAX => return Err(Refusal::TooMany.into()),
+        KeyServerRequest::Replace(all) => CommandKind::Keys(KeyCommand::Replace(all)),
+    };
+    shared.administer(command, time).await?;
+    Ok(KeyServerAnswer::Done)
+}
+
+fn record(asker: NodeName, event: KeyEvent) -> CommandKind {
+    let command = Box::new(CommandKind::Keys(KeyCommand::Record(event)));
+    CommandKind::By { asker, command }
+}
+
+/// A host may have the keys of every volume. A user must name something in the volume that the user
+/// may read or write.
+async fn permit(shared: &Arc<Shared>, asker: NodeName, claim: KeyClaim, time: Duration) -> Result<()> {
+    let KeyClaim { session, volume, inode } = claim;
+    shared.consensus.read_barrier().await?;
+    match shared.state.owner_of(session)? {
+        None => return Err(RequestError::Ended(session).into()),
+        Some(owner) if owner != asker => return Err(Refusal::OfAnother { asker, session }.into()),
+        Some(_) if !shared.state.has_had_volume(volume) => return Err(Refusal::NoVolume(volume).into()),
+        Some(_) if UserId::of(asker).is_none() => return Ok(()),
+        Some(_) => {}
+    }
+    let reads = vec![NamespaceRead::GetAttributes { inode }];
+    let read = super::asker::answering(asker, namespace::read(shared, session, reads, time)).await?;
+    let MetaResponse::Read(mut answers) = read else {
+        return Err(ErrorCode::Internal.into());
+    };
+    match answers.pop().transpose()? {
+        Some(NamespaceAnswer::Attributes(found)) if found.volume != volume => {
+            Err(Refusal::Elsewhere(inode, volume).into())
+        }
+        Some(NamespaceAnswer::Attributes(found)) if found.rights.is_some_and(|may| may.read || may.write) => Ok(()),
+        _ => Err(Refusal::NoRight(inode, volume).into()),
+    }
+}
+
+/// Only hosts are waited for. They create files in held directories before the group knows, so a
+/// refusal would come too late. A user's mount is refused at once, and tries again.
+async fn behind(shared: &Shared, announcement: Announcement) -> Result<KeyServerAnswer> {
+    shared.consensus.read_barrier().await?;
+    let heard = shared.ask(Ask::Sessions).await?;
+    for info in shared.state.sessions()? {
+        let revision = heard.get(&info.session).map(|heard| heard.keys);
+        if info.session < announcement.later
+            && revision < Some(announcement.revision)
+            && shared.state.owner_of(info.session)?.and_then(UserId::of).is_none()
+        {
+            return Ok(KeyServerAnswer::Behind(Some((info.session, info.label))));
+        }
+    }
+    Ok(KeyServerAnswer::Behind(None))
+}

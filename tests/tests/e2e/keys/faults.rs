@@ -1,0 +1,94 @@
+//! Key servers that are down or out of date, and a cluster that had none.
+
+use std::fs;
+
+use dfs_tests::{DevCluster, dfs, shell};
+
+use super::{SERVERS, health_says, read_anew, rotate, serves, text};
+
+#[test]
+fn mounts_go_on_without_key_servers_and_new_ones_are_told_why_they_cannot() {
+    let mut cluster = DevCluster::up();
+    let mount = cluster.mount.clone();
+    for file in ["credentials", "admin"].map(|name| cluster.data.join(name).join("files.key")) {
+        assert!(!file.exists(), "{}", file.display());
+    }
+    health_says(&cluster, "KEY_SERVICE_SOFT");
+    fs::write(mount.join("first"), "one").unwrap();
+    cluster.kill("keys-1");
+    assert_eq!(read_anew(&cluster, "first").unwrap(), "one");
+
+    cluster.kill("keys-2");
+    cluster.mostly_waits();
+    fs::write(mount.join("second"), "two").unwrap();
+    let refused = read_anew(&cluster, "first").unwrap_err().stderr;
+    assert!(refused.contains("majority") || refused.contains("quorum"), "{refused}");
+    assert_eq!(refused.lines().count(), 1, "{refused}");
+    health_says(&cluster, "KEYS_UNAVAILABLE");
+    health_says(&cluster, "keys-2 is down");
+    cluster.start("keys-1");
+    assert_eq!(read_anew(&cluster, "second").unwrap(), "two");
+}
+
+#[test]
+fn a_key_server_with_an_old_or_empty_disk_catches_up() {
+    let cluster = DevCluster::up();
+    let (nodes, old) = (cluster.data.join("nodes"), cluster.local().join("old"));
+    let (nodes, old) = (text(&nodes), text(&old));
+    fs::write(cluster.mount.join("file"), "content").unwrap();
+    cluster.kill_together(&["keys-1"], || {});
+    shell(&format!("cp -a {nodes}/keys-1 {old}"));
+    cluster.start("keys-1");
+    serves(&cluster, 0);
+    rotate(&cluster, "/");
+    for (name, damage) in [
+        ("keys-1", format!("rm -r {nodes}/keys-1; mv {old} {nodes}/keys-1")),
+        ("keys-2", format!("rm -r {nodes}/keys-2/data")),
+    ] {
+        let generation = serves(&cluster, 0)["servers"][2]["generation"].clone();
+        cluster.kill_together(&[name], || {});
+        shell(&damage);
+        cluster.start(name);
+        assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
+        super::status_when(&cluster, |status| {
+            super::servers(status).all(|it| it["generation"] == generation && it["problem"].is_null())
+        });
+    }
+    // Only the two that have caught up are left.
+    cluster.kill_together(&SERVERS, || {});
+    cluster.start("keys-1");
+    cluster.start("keys-2");
+    assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
+}
+
+#[test]
+fn a_cluster_without_key_servers_gets_them_and_its_shared_key_becomes_useless() {
+    let cluster = DevCluster::up_with(&["--keys", "0"]);
+    fs::write(cluster.mount.join("file"), "content").unwrap();
+    let refused = cluster.admin(&["keys", "status"]).stderr;
+    assert!(refused.contains("dfs keys setup"), "{refused}");
+    let _ = cluster.down().expect_ok("dev down");
+    let shared = cluster.local().join("shared");
+    let (data, to) = (text(&cluster.data), text(&shared));
+    shell(&format!(
+        "mkdir {to}; cp -a {data}/cluster.toml {data}/credentials {to}"
+    ));
+
+    let sockets = [(); 3].map(|()| std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
+    let servers = (1..)
+        .zip(sockets)
+        .map(|(id, socket)| format!("{id}={}", socket.local_addr().unwrap()));
+    let setup = ["keys", "setup", data].map(str::to_owned);
+    let _ = dfs(setup.into_iter().chain(servers)).expect_ok("keys setup");
+    let _ = cluster.start_all().expect_ok("dev up");
+    assert_eq!(fs::read_to_string(cluster.mount.join("file")).unwrap(), "content");
+    let _ = cluster
+        .admin(&["keys", "rotate", "--all", "--wait"])
+        .expect_ok("keys rotate");
+    fs::remove_file(cluster.data.join("credentials/files.key")).unwrap();
+    assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
+
+    let mut cluster = cluster;
+    let before = cluster.mount_as(&shared);
+    assert!(fs::read(before.join("file")).is_err());
+}
