@@ -6,6 +6,7 @@ mod compliance;
 mod conflicts;
 mod health;
 mod keys;
+mod members;
 mod observe;
 mod planner;
 mod scrub;
@@ -23,6 +24,9 @@ pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
 pub(crate) use keys::{CustodiansVerb, KeysVerb, ShredArgs};
+pub(crate) use members::{
+    CertVerb, ClientVerb, CredentialsVerb, HomeArgs, JoinArgs, JoinTokenArgs, LoginArgs, LoginVerb,
+};
 pub(crate) use observe::{BenchArgs, BundleArgs, DebugVerb, ProfileArgs};
 pub(crate) use planner::{GoalArgs, PlanArgs, PlanVerb, RiskArgs};
 pub(crate) use scrub::{ScrubArgs, ScrubVerb};
@@ -32,7 +36,7 @@ const EXIT_CODES: &str =
     "Exit codes: 0 done (health: ok), 1 failed (chain verify: replicas differ), 2 called wrongly, \
     3 the cluster is not healthy, 4 no metadata server answers.
 
-A cluster is found by --cluster FILE, else DFS_CLUSTER, else the last development cluster, else /etc/dfs/cluster.toml.";
+A cluster is found by --cluster FILE, else DFS_CLUSTER, else the last development cluster, else that of dfs login, else /etc/dfs/cluster.toml.";
 
 /// dfs, a distributed file system
 #[derive(Debug, Parser)]
@@ -113,7 +117,25 @@ pub(crate) enum Verb {
     /// Storage nodes: add, drain, maintain, remove
     #[command(subcommand, display_order = 25)]
     Node(NodeVerb),
-    /// Certificates: issue new ones
+    /// Join a cluster with a token, as a storage node or a client
+    #[command(display_order = 14)]
+    Join(JoinArgs),
+    /// Machines that mount: let one join
+    #[command(subcommand, display_order = 25)]
+    Client(ClientVerb),
+    /// Log in as a user, with a passphrase or at an identity provider
+    #[command(display_order = 4)]
+    Login(LoginArgs),
+    /// Remove the credentials of a log-in
+    #[command(display_order = 4)]
+    Logout(HomeArgs),
+    /// Show whose credentials commands use here
+    #[command(display_order = 4)]
+    Whoami(ClusterArgs),
+    /// Certificates: show when they expire, renew them, revoke them
+    #[command(subcommand, display_order = 28)]
+    Cert(CertVerb),
+    /// Issue certificates where `dfs init` ran; the cluster need not run
     #[command(subcommand, display_order = 28)]
     Credentials(CredentialsVerb),
     /// Copying to replicas that are out of sync: status, pause, resume
@@ -239,6 +261,14 @@ pub(crate) enum NodeVerb {
         #[arg(long, value_name = "DIR")]
         data: Option<String>,
     },
+    /// Print a token with which one machine joins as a storage node
+    Token {
+        /// Number of the new node, and the address where the others reach it
+        #[arg(value_name = "ID=HOST:PORT")]
+        node: String,
+        #[command(flatten)]
+        token: JoinTokenArgs,
+    },
     /// Show the duty, space and chains of a node
     Show {
         /// Name of the node, such as storage-4
@@ -321,21 +351,6 @@ pub(crate) struct KeysArgs {
     pub(crate) verb: Option<KeysVerb>,
     #[command(flatten)]
     pub(crate) serve: Option<ServeArgs>,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum CredentialsVerb {
-    /// Issue new certificates, for the named members or for all
-    Renew {
-        /// The directory that `dfs init` made
-        directory: PathBuf,
-        /// Names of the members, such as admin-1, client-1 or storage-2 [default: all]
-        #[arg(conflicts_with = "new_authority")]
-        names: Vec<String>,
-        /// Use a new certificate authority, because the old one is lost or known to others
-        #[arg(long)]
-        new_authority: bool,
-    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -512,8 +527,9 @@ pub(crate) struct InitArgs {
     /// A metadata server and the address where the others reach it; repeat for each (usually three)
     #[arg(long, value_name = "ID=HOST:PORT", required = true)]
     pub(crate) meta: Vec<String>,
-    /// A storage node and the address where the others reach it; repeat for each (at least three)
-    #[arg(long, value_name = "ID=HOST:PORT", required = true)]
+    /// A storage node and the address where the others reach it; repeat for each (at least three).
+    /// With key servers, they can join later instead
+    #[arg(long, value_name = "ID=HOST:PORT", required_unless_present = "keys")]
     pub(crate) storage: Vec<String>,
     /// A key server and the address where the others reach it; repeat for each (usually three).
     /// Without any, all clients share one key, which can be neither rotated nor destroyed

@@ -18,6 +18,7 @@ use crate::args::ClusterArgs;
 use crate::dev::known;
 use crate::failure::{Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE};
+use crate::moment::now;
 use crate::output;
 
 /// How long an administrative command looks for a server that answers: one and a half elections.
@@ -72,14 +73,40 @@ impl Loaded {
         }
     }
 
+    pub(crate) fn credential_directories(&self) -> impl Iterator<Item = PathBuf> {
+        [self.config.credentials.clone()]
+            .into_iter()
+            .chain(self.admin_credentials())
+    }
+
+    /// Gets a new certificate for the credentials in this directory, and saves it.
+    pub(crate) async fn renew(&self, directory: &Path) -> Outcome<Credentials> {
+        let renewed = dfs_client::members::renew(&self.config, &load_credentials(directory)?).await;
+        let renewed = renewed.map_err(Failure::plain)?;
+        renewed.save_certificate(directory)?;
+        Ok(renewed)
+    }
+
     /// Connects as an administrator if there are credentials for one, otherwise as the client.
     pub(crate) async fn connect_admin(&self) -> Outcome<AdminClient> {
-        let credentials = self.strongest_credentials()?;
+        let directory = self
+            .admin_credentials()
+            .unwrap_or_else(|| self.config.credentials.clone());
+        let mut credentials = load_credentials(&directory)?;
+        if !self.config.keys.is_empty() && credentials.identity().term.is_due(now()) {
+            match self.renew(&directory).await {
+                Ok(renewed) => credentials = renewed,
+                Err(failure) => tracing::warn!("the certificate is not renewed: {}", failure.line()),
+            }
+        }
         Ok(AdminClient::connect(self.config.clone(), credentials, ADMIN_DEADLINE).await?)
     }
 }
 
 fn load_credentials(directory: &Path) -> Outcome<Credentials> {
+    if directory == files::login_directory().join("credentials") && !directory.join("cert.pem").exists() {
+        return Err(Failure::new("you are not logged in; run: dfs login"));
+    }
     let loaded = Credentials::load(directory);
     Ok(loaded.with_context(|| format!("credentials in {}", directory.display()))?)
 }
@@ -93,7 +120,7 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
         .into_iter()
         .map(|directory| directory.join(CLUSTER_FILE));
     let found = development
-        .chain([PathBuf::from(SYSTEM_CONFIG)])
+        .chain([files::login_directory().join(CLUSTER_FILE), SYSTEM_CONFIG.into()])
         .find(|path| path.exists());
     match found {
         Some(path) => read(&path),

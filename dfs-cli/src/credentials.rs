@@ -3,17 +3,20 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use dfs_common::{CertificateIssue, NodeName, Role};
 use dfs_crypto::Keyring;
 use dfs_crypto::certificate::{CertificateAuthority, Credentials};
+use dfs_crypto::term::{Renewal, Term};
 
 use crate::args::CredentialsVerb;
 use crate::config::{self, ADMIN_CREDENTIALS};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
 use crate::init;
+use crate::moment::now;
 use crate::output;
 
 /// Where a member's credentials are kept in the directory that `dfs init` made.
@@ -37,18 +40,25 @@ pub(crate) fn run(verb: &CredentialsVerb) -> Outcome {
             directory,
             names,
             new_authority,
+            seconds,
+            issue,
         } => {
             let authority = if *new_authority {
                 Authority::New
             } else {
                 Authority::Present
             };
-            renew(directory, names, authority)
+            renew(directory, names, authority, (*seconds, issue.map(CertificateIssue)))
         }
     }
 }
 
-fn renew(directory: &Path, names: &[String], signed_by: Authority) -> Outcome {
+fn renew(
+    directory: &Path,
+    names: &[String],
+    signed_by: Authority,
+    (seconds, issue): (Option<u32>, Option<CertificateIssue>),
+) -> Outcome {
     let directory = std::path::absolute(directory)?;
     let cluster = config::read(&directory.join(CLUSTER_FILE))?.config;
     let every = members(&directory, &cluster.credentials)?;
@@ -68,11 +78,14 @@ fn renew(directory: &Path, names: &[String], signed_by: Authority) -> Outcome {
     };
     for member in &chosen {
         // A machine that replaced another keeps its issue, because the group refuses a lower one.
-        let issue = match Credentials::load(&member.at) {
+        let issue = issue.unwrap_or_else(|| match Credentials::load(&member.at) {
             Ok(before) if before.name() == member.name => before.issue(),
             _ => CertificateIssue::default(),
+        });
+        let credentials = match seconds.map(|seconds| Duration::from_secs(seconds.into())) {
+            Some(length) => authority.issue_for(member.name, issue, Term::new(now(), length, Renewal::Automatic))?,
+            None => init::certify(&authority, (member.name, issue), &cluster)?,
         };
-        let credentials = authority.issue_again(member.name, issue).context("certificate")?;
         init::make_private(&member.at)?;
         credentials.save(&member.at).context("certificate")?;
         match member.name.role {
@@ -80,6 +93,7 @@ fn renew(directory: &Path, names: &[String], signed_by: Authority) -> Outcome {
                 Keyring::from(&root).save(&member.at).context("files.key")?;
             }
             Role::Meta => root.meta_key().save(&member.at.join("meta.key")).context("meta.key")?,
+            Role::Keys => init::give_authority(&authority, &member.at)?,
             _ => {}
         }
         output::line(&format!("{:<12} {}", member.name.to_string(), member.at.display()));
@@ -89,11 +103,11 @@ fn renew(directory: &Path, names: &[String], signed_by: Authority) -> Outcome {
         output::line("Processes with new certificates do not accept old ones, so then:");
         output::line("  1. unmount everywhere, and stop every server");
         output::line("  2. start every server with its new credentials, and mount again");
-        output::line("  3. users need new ones too: dfs user credentials");
+        output::line("  3. users need new ones too: dfs user credentials; machines that have joined do that again");
     } else {
         output::line(
             "A process reads its credentials when it starts. Earlier certificates stay valid: if others may have \
-             them, make a new authority (--new-authority).",
+             them, run dfs cert revoke and repeat this with --issue, or make a new authority (--new-authority).",
         );
     }
     Ok(Code::Ok)

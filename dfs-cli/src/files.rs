@@ -11,6 +11,9 @@ use anyhow::{Context, anyhow};
 /// is complete.
 pub(crate) const CLUSTER_FILE: &str = "cluster.toml";
 
+/// The file among a user's credentials that has the user's name.
+pub(crate) const USER_FILE: &str = "user";
+
 /// Replaces `path` atomically: temporary file, fsync, rename, fsync of the directory.
 pub(crate) fn replace(path: &Path, content: &str) -> anyhow::Result<()> {
     let parent = path
@@ -80,6 +83,11 @@ pub(crate) fn user_path(variable: &str, fallback: &str) -> PathBuf {
 /// Where the logs of this user's mounts are.
 pub(crate) fn state_directory() -> PathBuf {
     user_path("XDG_STATE_HOME", ".local/state").with_file_name("")
+}
+
+/// Where `dfs login` keeps its files.
+pub(crate) fn login_directory() -> PathBuf {
+    user_path("XDG_CONFIG_HOME", ".config").with_file_name("")
 }
 
 /// Whether a directory is empty, apart from what a new file system contains.

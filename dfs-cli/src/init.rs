@@ -19,18 +19,22 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer, NodeSection};
-use dfs_common::{ClusterId, NodeName, Role};
+use dfs_common::{CertificateIssue, ClusterId, NodeName, Role};
 use dfs_crypto::certificate::{CertificateAuthority, Credentials};
+use dfs_crypto::term::{Renewal, Term};
 use dfs_crypto::{Keyring, RootKey};
 
 use crate::args::InitArgs;
 use crate::config::{self, ADMIN_CREDENTIALS};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE, make_directory};
+use crate::moment::now;
 use crate::output;
 
 /// Placeholder for the node's name in `--data`.
 const NAME_PLACEHOLDER: &str = "{}";
+
+const FIRST_ISSUE: CertificateIssue = CertificateIssue(0);
 
 /// A node to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,6 +77,7 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
             directory.display()
         )));
     }
+    let has_keys = !keys.is_empty();
     create(&directory, &Members { meta, storage, keys }, arguments.data.as_deref())?;
     output::line(&format!("A new cluster is in {}. Next:", directory.display()));
     output::line("  1. copy nodes/NAME to each machine, keep its files readable by the server alone");
@@ -82,6 +87,9 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
         directory.display()
     ));
     output::line("Keep ca/ and root.key safe: anybody who has them can make credentials, and nobody can without them.");
+    if has_keys {
+        output::line("No file can be read without the key servers' data; see docs/KEYS.md for backups.");
+    }
     Ok(Code::Ok)
 }
 
@@ -90,6 +98,14 @@ pub(crate) fn create(directory: &Path, members: &Members, data: Option<&str>) ->
     let mut id = [0_u8; 16];
     getrandom::fill(&mut id).map_err(|error| anyhow!("no randomness: {error}"))?;
     let cluster = ClusterId(id);
+    let file = ClusterConfig {
+        cluster: cluster.to_string(),
+        credentials: "credentials".into(),
+        cipher_library: CipherLibrary::default(),
+        node: None,
+        meta: members.meta.iter().map(MetaServer::from).collect(),
+        keys: members.keys.iter().map(MetaServer::from).collect(),
+    };
     let authority = CertificateAuthority::generate(cluster).context("certificate authority")?;
     let root = RootKey::generate().context("root key")?;
     save_authority(&authority, &root, directory)?;
@@ -101,20 +117,12 @@ pub(crate) fn create(directory: &Path, members: &Members, data: Option<&str>) ->
         (NodeName::new(Role::Admin, 1), &admin),
     ] {
         make_private(at)?;
-        authority.issue(name)?.save(at)?;
+        certify(&authority, (name, FIRST_ISSUE), &file)?.save(at)?;
         if members.keys.is_empty() {
             Keyring::from(&root).save(at)?;
         }
     }
 
-    let file = ClusterConfig {
-        cluster: cluster.to_string(),
-        credentials: "credentials".into(),
-        cipher_library: CipherLibrary::default(),
-        node: None,
-        meta: members.meta.iter().map(MetaServer::from).collect(),
-        keys: members.keys.iter().map(MetaServer::from).collect(),
-    };
     for (role, members) in [
         (Role::Meta, &members.meta),
         (Role::Storage, &members.storage),
@@ -124,9 +132,12 @@ pub(crate) fn create(directory: &Path, members: &Members, data: Option<&str>) ->
             let name = NodeName::new(role, member.id);
             let home = directory.join("nodes").join(name.to_string());
             let root = (role == Role::Meta).then_some(&root);
+            if role == Role::Keys {
+                give_authority(&authority, &home.join("credentials"))?;
+            }
             write_node(
                 &home,
-                &authority.issue(name)?,
+                &certify(&authority, (name, FIRST_ISSUE), &file)?,
                 root,
                 &node_file(&file, name, member.address, data),
             )?;
@@ -135,7 +146,12 @@ pub(crate) fn create(directory: &Path, members: &Members, data: Option<&str>) ->
     config::write(&directory.join(CLUSTER_FILE), &file)
 }
 
-fn node_file(cluster: &ClusterConfig, name: NodeName, address: SocketAddr, data: Option<&str>) -> ClusterConfig {
+pub(crate) fn node_file(
+    cluster: &ClusterConfig,
+    name: NodeName,
+    address: SocketAddr,
+    data: Option<&str>,
+) -> ClusterConfig {
     let data = data.map_or_else(
         || "data".to_owned(),
         |data| data.replace(NAME_PLACEHOLDER, &name.to_string()),
@@ -185,7 +201,7 @@ pub(crate) fn add_storage(directory: &Path, member: &Member, data: Option<&str>)
             member.address
         )));
     }
-    let credentials = authority(directory)?.issue(name).context("certificate")?;
+    let credentials = certify(&authority(directory)?, (name, FIRST_ISSUE), &cluster)?;
     let file = node_file(&cluster, name, member.address, data);
     write_node(&home, &credentials, None, &file)?;
     Ok(home)
@@ -200,7 +216,9 @@ pub(crate) fn write_key_server(
 ) -> Outcome<PathBuf> {
     let name = NodeName::new(Role::Keys, member.id);
     let home = directory.join("nodes").join(name.to_string());
-    let credentials = authority(directory)?.issue(name).context("certificate")?;
+    let authority = authority(directory)?;
+    give_authority(&authority, &home.join("credentials"))?;
+    let credentials = certify(&authority, (name, FIRST_ISSUE), cluster)?;
     write_node(
         &home,
         &credentials,
@@ -239,6 +257,25 @@ fn write_node(
         root.meta_key().save(&directory.join("meta.key"))?;
     }
     config::write(&home.join("node.toml"), file)
+}
+
+/// Issues credentials. They last only for months if the cluster has key servers to renew them.
+pub(crate) fn certify(
+    authority: &CertificateAuthority,
+    (name, issue): (NodeName, CertificateIssue),
+    cluster: &ClusterConfig,
+) -> anyhow::Result<Credentials> {
+    let term = match cluster.keys[..] {
+        [] => Term::LASTING,
+        _ => Term::new(now(), Term::USUAL, Renewal::Automatic),
+    };
+    authority.issue_for(name, issue, term).context("certificate")
+}
+
+/// Key servers issue certificates too.
+pub(crate) fn give_authority(authority: &CertificateAuthority, credentials: &Path) -> anyhow::Result<()> {
+    make_private(credentials)?;
+    authority.save(credentials).context("certificate authority")
 }
 
 /// Loads the cluster's certificate authority from the directory that `dfs init` made.

@@ -27,6 +27,7 @@ mod lease;
 mod lock;
 mod log_bound;
 mod log_file;
+mod members;
 mod meta;
 mod metrics;
 mod moment;
@@ -104,6 +105,12 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Scrub(verb) => scrub::run(verb),
         Verb::Node(verb) => node::run(verb),
         Verb::Credentials(verb) => credentials::run(verb),
+        Verb::Join(arguments) => members::join::run(arguments),
+        Verb::Client(verb) => members::join::client(verb),
+        Verb::Login(arguments) => members::login::login(arguments),
+        Verb::Logout(arguments) => members::login::logout(arguments),
+        Verb::Whoami(cluster) => members::login::whoami(cluster),
+        Verb::Cert(verb) => members::cert::run(verb),
         Verb::Resync(verb) => resync::run(verb),
         Verb::Session(verb) => session::run(verb),
         Verb::Trash(verb) => trash::run(verb),

@@ -95,7 +95,7 @@ async fn replace(directory: &Path, server: MetaId, address: SocketAddr, data: Op
         fs::rename(&home, &aside).with_context(|| format!("cannot rename {}", home.display()))?;
     }
     let changed = change_files(&file, &directory, server, address)?;
-    let credentials = authority.issue_again(name, issue).context("certificate")?;
+    let credentials = init::certify(&authority, (name, issue), &loaded.config)?;
     let member = init::Member {
         id: server.get(),
         address,

@@ -22,6 +22,7 @@ use crate::status;
 pub(crate) fn run(verb: &NodeVerb) -> Outcome {
     match verb {
         NodeVerb::Add { directory, node, data } => add(directory, node, data.as_deref()),
+        NodeVerb::Token { node, token } => crate::members::join::node(node, token),
         NodeVerb::Show { name, show } => block_on(show_one(storage(name)?, show)),
         NodeVerb::Drain { name, cluster } => block_on(drain(storage(name)?, cluster)),
         NodeVerb::Undrain { name, cluster } => {

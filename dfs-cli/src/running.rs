@@ -92,6 +92,10 @@ fn parse(process: Process, words: &[String], directory: &Path) -> Option<Running
             let serve = meta.serve?;
             (Some(serve.config), None, serve.metrics)
         }
+        Verb::Keys(keys) => {
+            let serve = keys.serve?;
+            (Some(serve.config), None, serve.metrics)
+        }
         _ => return None,
     };
     let at = |path: Option<PathBuf>| path.map(|path| directory.join(path));

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Context;
-use dfs_client::AdminClient;
 use dfs_common::config::ClusterConfig;
-use dfs_common::{PrincipalName, User, UserId};
+use dfs_common::{CertificateIssue, PrincipalName, User, UserId};
 use dfs_crypto::Keyring;
 use serde::Serialize;
 
 use crate::args::{ClusterArgs, UserArgs, UserVerb};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
-use crate::files::{self, CLUSTER_FILE};
+use crate::files::{self, CLUSTER_FILE, USER_FILE};
 use crate::init;
+use crate::members::{cert, login};
+use crate::names::find_user;
 use crate::output::{self, Table};
 use crate::runtime::block_on;
 
@@ -35,7 +36,7 @@ struct View {
 
 pub(crate) fn run(verb: &UserVerb) -> Outcome {
     match verb {
-        UserVerb::Add { name, to, is, cluster } => block_on(add(name, to, is, cluster)),
+        UserVerb::Add { name, to, is, cluster } => block_on(add(name, to.as_deref(), is, cluster)),
         UserVerb::List(show) => block_on(async {
             let client = config::find(&show.cluster)?.connect_admin().await?;
             let users = client.users().await?;
@@ -55,17 +56,16 @@ pub(crate) fn run(verb: &UserVerb) -> Outcome {
             let done = "may mount again";
             block_on(change(name, cluster, done, |user| user.disabled = false))
         }
+        UserVerb::Login(verb) => login::set(verb),
         UserVerb::Credentials { name, to, cluster } => block_on(async {
             let loaded = config::find(cluster)?;
             check_target(&loaded, to)?;
             let client = loaded.connect_admin().await?;
-            let (id, _) = find(&client, name).await?;
+            let (id, _) = find_user(&client, name).await?;
+            let required = client.revoked().await?.remove(&id.into()).unwrap_or_default();
             client.close().await;
-            issue(&loaded, id, to)?;
-            print_credentials(name, to);
-            output::line(
-                "Earlier credentials of the user stay valid. If others may have them, add another user instead.",
-            );
+            issue(&loaded, (id, name, required), to)?;
+            output::line("Earlier credentials of the user stay valid, unless dfs cert revoke has run before this.");
             Ok(Code::Ok)
         }),
     }
@@ -82,9 +82,17 @@ fn apply(user: &mut User, is: &UserArgs) {
     }
 }
 
-async fn add(name: &PrincipalName, to: &Path, is: &UserArgs, cluster: &ClusterArgs) -> Outcome {
+async fn add(name: &PrincipalName, to: Option<&Path>, is: &UserArgs, cluster: &ClusterArgs) -> Outcome {
     let loaded = config::find(cluster)?;
-    check_target(&loaded, to)?;
+    match to {
+        Some(to) => check_target(&loaded, to)?,
+        None if loaded.config.keys.is_empty() => {
+            return Err(Failure::usage(
+                "without key servers nobody can log in; name a directory with --to",
+            ));
+        }
+        None => {}
+    }
     let client = loaded.connect_admin().await?;
     let taken: BTreeSet<u32> = client.users().await?.into_iter().map(|(_, user)| user.uid).collect();
     // Lower free ones may have belonged to users who own files.
@@ -108,8 +116,12 @@ async fn add(name: &PrincipalName, to: &Path, is: &UserArgs, cluster: &ClusterAr
     apply(&mut user, is);
     let id = client.add_user(user).await?;
     client.close().await;
-    issue(&loaded, id, to)?;
-    print_credentials(name, to);
+    match to {
+        Some(to) => issue(&loaded, (id, name, CertificateIssue::default()), to)?,
+        None => output::line(&format!(
+            "{name} is added. Next: dfs user passphrase {name}, or dfs user subject"
+        )),
+    }
     Ok(Code::Ok)
 }
 
@@ -142,12 +154,13 @@ fn home(loaded: &Loaded) -> &Path {
 }
 
 /// Writes everything that a mount of the user needs. `cluster.toml` comes last.
-fn issue(loaded: &Loaded, id: UserId, to: &Path) -> Outcome<()> {
+fn issue(loaded: &Loaded, (id, name, issue): (UserId, &PrincipalName, CertificateIssue), to: &Path) -> Outcome<()> {
     let directory = home(loaded);
     let credentials = to.join("credentials");
     init::make_private(to)?;
     init::make_private(&credentials)?;
-    let certificate = init::authority(directory)?.issue(id.into()).context("certificate")?;
+    let certificate = init::certify(&init::authority(directory)?, (id.into(), issue), &loaded.config)?;
+    files::replace(&credentials.join(USER_FILE), name.as_str())?;
     certificate.save(&credentials).context("certificate")?;
     if loaded.config.keys.is_empty() {
         Keyring::from(&init::root_key(directory)?)
@@ -159,23 +172,23 @@ fn issue(loaded: &Loaded, id: UserId, to: &Path) -> Outcome<()> {
         node: None,
         ..loaded.config.clone()
     };
-    Ok(config::write(&to.join(CLUSTER_FILE), &file)?)
-}
-
-async fn find(client: &AdminClient, name: &PrincipalName) -> Outcome<(UserId, User)> {
-    let mut users = client.users().await?.into_iter();
-    users
-        .find(|(_, user)| user.name == *name)
-        .ok_or_else(|| Failure::usage(format!("there is no user {name}; see: dfs user list")))
+    config::write(&to.join(CLUSTER_FILE), &file)?;
+    print_credentials(name, to);
+    Ok(())
 }
 
 async fn change(name: &PrincipalName, cluster: &ClusterArgs, done: &str, how: impl FnOnce(&mut User)) -> Outcome {
-    let client = config::find(cluster)?.connect_admin().await?;
-    let (id, mut user) = find(&client, name).await?;
+    let loaded = config::find(cluster)?;
+    let client = loaded.connect_admin().await?;
+    let (id, mut user) = find_user(&client, name).await?;
     how(&mut user);
+    let is_disabled = user.disabled;
     client.set_user(id, user).await?;
-    client.close().await;
     output::line(&format!("{name} {done}"));
+    if is_disabled {
+        cert::rotate_held(&loaded, &client, id.into()).await?;
+    }
+    client.close().await;
     Ok(Code::Ok)
 }
 

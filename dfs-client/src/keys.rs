@@ -1,8 +1,8 @@
 //! File keys: wrapped for the volume and data id of a new file, unwrapped, and cached. With a key
 //! service, the KEKs of a volume are fetched at its first use, and kept only in memory.
 //!
-//! Invariant: a new file's key is wrapped by a version that was fetched in the same session. The key
-//! service waits for sessions, so one that has ended may have missed a rotation.
+//! Invariant: a new file's key is wrapped by a version that was fetched in the same session. The
+//! key service waits for sessions, so one that has ended may have missed a rotation.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -69,6 +69,8 @@ struct Fetched {
     current_until: Instant,
     /// A file was created after that.
     is_due: bool,
+    /// What was announced before it began.
+    revision: KeyRevision,
 }
 
 struct Known {
@@ -296,7 +298,7 @@ impl Keys {
     ) -> Result<()> {
         let service = self.service.as_ref().ok_or(Reason::NotConfigured)?;
         let (recipient, volume) = (Recipient::generate()?, claim.volume);
-        let to = recipient.public_key();
+        let (to, revision) = (recipient.public_key(), self.known.lock().announced);
         let answer = Box::pin(service.ask(&KeyRequest::Fetch { claim, purpose, to }, deadline)).await;
         let answer = answer.map_err(|error| error.context(format_args!("the keys of volume {volume}")))?;
         let KeyResponse::Keks(answer) = answer else {
@@ -306,6 +308,7 @@ impl Keys {
             claim,
             current_until: Instant::now() + Duration::from_secs(answer.current_for_s.into()),
             is_due: false,
+            revision,
         };
         self.set(volume, Keks::receive(&recipient, volume, &answer.keks)?, Some(fetched));
         Ok(())
@@ -339,8 +342,8 @@ impl Keys {
         self.outdated.notified().await;
     }
 
-    /// Fetches again what may be outdated, and then waits for `reported`: the files that were created
-    /// with earlier keys. Drops the keys of a volume that the session may no longer have.
+    /// Fetches again what may be outdated, and then waits for `reported`: the files that were
+    /// created with earlier keys. Drops the keys of a volume that the session may no longer have.
     pub(crate) async fn refresh(
         &self,
         session: SessionId,
@@ -351,12 +354,21 @@ impl Keys {
             return Err(Reason::NotConfigured.into());
         }
         let turn = self.turn(deadline).await?;
-        let (announced, is_behind, all) = {
+        let (announced, all) = {
             let known = self.known.lock();
-            (known.announced, known.followed < known.announced, known.fetched.clone())
+            (known.announced, known.fetched.clone())
         };
-        for (volume, Fetched { claim, is_due, .. }) in all {
-            if is_behind || is_due || claim.session != session {
+        for (
+            volume,
+            Fetched {
+                claim,
+                is_due,
+                revision,
+                ..
+            },
+        ) in all
+        {
+            if revision < announced || is_due || claim.session != session {
                 let purpose = if is_due { KeyUse::Create } else { KeyUse::Open };
                 match self
                     .fetch(&turn, KeyClaim { session, ..claim }, purpose, deadline)

@@ -54,6 +54,7 @@ mod executing;
 mod keys;
 mod listing;
 mod locks;
+pub mod members;
 mod meta;
 mod mount;
 mod network;

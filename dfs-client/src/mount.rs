@@ -273,7 +273,7 @@ impl Mount {
             _ => Reason::NotRegular(inode),
         })?;
         data.layout.check()?;
-        if attributes.rights.is_some() && data.key.bytes.is_empty() {
+        if attributes.rights.is_some_and(|may| !may.read && !may.write) && data.key.bytes.is_empty() {
             return Err(Reason::NoRights(inode).into());
         }
         let cipher = self.session.cipher(attributes, data, deadline).await?;

@@ -160,7 +160,7 @@ codes! {
     /// A key was wrapped for another volume than the file's, or for a data id that is not free:
     /// wrap it again.
     KeyMisbound = 93, 5, Fatal;
-    /// A file's key is destroyed, or a key server cannot use its wrapper.
+    /// A key is destroyed or retired, or a key server cannot use its wrapper.
     NoKey = 94, 126, Fatal;
     Internal = 99, 5, Fatal;
 }

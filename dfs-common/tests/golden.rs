@@ -16,6 +16,8 @@ use std::path::Path;
 use dfs_common::codec;
 use dfs_common::wire::audit::{AuditAnswer, AuditRequest};
 use dfs_common::wire::health::HealthRequest;
+use dfs_common::wire::keys::KeyRequest;
+use dfs_common::wire::members::{Confidential, GuestRequest, MemberKey, MemberRequest};
 use dfs_common::wire::meta::{
     ChangeRequest, DamageCount, Heartbeat, KeepAlive, MetaRequest, MetaResponse, NodeAction, Pace, Panics, Signs,
     Unheard,
@@ -401,6 +403,10 @@ fn messages_encode_to_their_golden_bytes() {
             ],
         },
     );
+    let (secret, key) = (Confidential("ab".into()), MemberKey([5; 32]));
+    golden.message("guest.join", &GuestRequest::Join { secret, key });
+    golden.message("keys.renew", &KeyRequest::Member(MemberRequest::Renew(key)));
+    golden.message("keys.rotate", &KeyRequest::Rotate(dfs_common::VolumeId(3)));
 
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden.txt");
     let text = golden

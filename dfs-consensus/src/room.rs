@@ -33,6 +33,9 @@ const UNIT_FRACTION: u64 = 64;
 const UNIT_MIN_BYTES: u64 = 16 << 20;
 const UNIT_MAX_BYTES: u64 = 64 << 20;
 
+/// The unit of a server whose state is small and changes rarely.
+const UNIT_SMALL_BYTES: u64 = 8 << 20;
+
 /// Units in the ballast, and units that must be free beside it. With fewer, the disk is short.
 const BALLAST_UNITS: u64 = 2;
 const SHORT_UNITS: u64 = 2;
@@ -80,11 +83,14 @@ struct Look {
     has_ballast: bool,
     /// Approximate size of the next snapshot.
     snapshot_bytes: u64,
+    unit_max_bytes: u64,
 }
 
 impl Look {
     fn unit(self) -> u64 {
-        (self.total_bytes / UNIT_FRACTION).clamp(UNIT_MIN_BYTES, UNIT_MAX_BYTES)
+        (self.total_bytes / UNIT_FRACTION)
+            .max(UNIT_MIN_BYTES)
+            .min(self.unit_max_bytes)
     }
 
     fn ballast(self) -> u64 {
@@ -126,6 +132,7 @@ impl Look {
 #[derive(Debug)]
 pub struct Room {
     directory: PathBuf,
+    unit_max_bytes: u64,
     /// Locked while a caller measures the disk and creates or removes the ballast.
     ballast: Mutex<Ballast>,
     total_bytes: AtomicU64,
@@ -148,6 +155,15 @@ impl Room {
     /// The room on the disk that holds `directory`. Makes the ballast if there is room for it, and
     /// removes it if the disk is full.
     pub fn open(directory: &Path) -> Self {
+        Self::with_units_to(UNIT_MAX_BYTES, directory)
+    }
+
+    /// The same for a server that writes little. It reserves 16 MiB.
+    pub fn open_small(directory: &Path) -> Self {
+        Self::with_units_to(UNIT_SMALL_BYTES, directory)
+    }
+
+    fn with_units_to(unit_max_bytes: u64, directory: &Path) -> Self {
         let path = directory.join(BALLAST);
         // In a copied directory, the ballast may be a sparse file that reserves nothing.
         let is_there = fs::metadata(&path).is_ok_and(|found| found.len() > 0 && found.blocks() * 512 >= found.len());
@@ -156,6 +172,7 @@ impl Room {
         }
         let this = Self {
             directory: directory.to_owned(),
+            unit_max_bytes,
             ballast: Mutex::new(Ballast { path, is_there }),
             total_bytes: AtomicU64::new(0),
             free_bytes: AtomicU64::new(0),
@@ -255,6 +272,7 @@ impl Room {
             total_bytes: self.total_bytes.load(Ordering::Relaxed),
             free_bytes: self.free_bytes.load(Ordering::Relaxed),
             has_ballast: ballast.is_there,
+            unit_max_bytes: self.unit_max_bytes,
             snapshot_bytes: self.snapshot_bytes.load(Ordering::Relaxed) + self.logged_bytes.load(Ordering::Relaxed),
         }
     }
@@ -345,6 +363,7 @@ mod tests {
             free_bytes: free_kib << 10,
             has_ballast,
             snapshot_bytes: 0,
+            unit_max_bytes: UNIT_MAX_BYTES,
         }
     }
 

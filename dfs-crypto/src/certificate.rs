@@ -5,11 +5,14 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
-use dfs_common::{Cause, CertificateIssue, ClusterId, NodeName, Role};
+use aws_lc_rs::digest::{SHA256, digest};
+use dfs_common::wire::members::MemberKey;
+use dfs_common::{Cause, CertificateIssue, ClusterId, NodeName, Role, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    PKCS_ED25519, SanType,
+    PKCS_ED25519, PublicKeyData, SanType, SerialNumber, SignatureAlgorithm,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -18,10 +21,11 @@ use zeroize::Zeroizing;
 
 use crate::error::{CryptoError, Result};
 use crate::file;
+use crate::key::fresh_secret;
+use crate::term::{Renewal, Term};
 
-/// Validity of all certificates. They are renewed when keys are rotated.
-const FIRST_YEAR: i32 = 2024;
-const LAST_YEAR: i32 = 2046;
+/// A further name in the certificate of a log-in.
+const LOGIN_URI: &str = "dfs:login";
 
 /// The CA of one cluster.
 pub struct CertificateAuthority {
@@ -37,10 +41,9 @@ impl std::fmt::Debug for CertificateAuthority {
 }
 
 /// A member's certificate, its private key, and the CA that it trusts.
+#[derive(Clone)]
 pub struct Credentials {
-    cluster: ClusterId,
-    name: NodeName,
-    issue: CertificateIssue,
+    identity: PeerIdentity,
     ca_pem: String,
     certificate_pem: String,
     key_pem: Zeroizing<String>,
@@ -48,20 +51,7 @@ pub struct Credentials {
 
 impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Credentials({} of {})", self.name, self.cluster)
-    }
-}
-
-impl Clone for Credentials {
-    fn clone(&self) -> Self {
-        Self {
-            cluster: self.cluster,
-            name: self.name,
-            issue: self.issue,
-            ca_pem: self.ca_pem.clone(),
-            certificate_pem: self.certificate_pem.clone(),
-            key_pem: self.key_pem.clone(),
-        }
+        write!(f, "Credentials({} of {})", self.name(), self.cluster())
     }
 }
 
@@ -71,6 +61,7 @@ pub struct PeerIdentity {
     pub cluster: ClusterId,
     pub name: NodeName,
     pub issue: CertificateIssue,
+    pub term: Term,
 }
 
 /// The name that TLS checks: `meta-1.dfs`.
@@ -90,7 +81,7 @@ impl CertificateAuthority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![SanType::URI(uri(cluster, "ca")?)];
-        validity(&mut params);
+        validity(&mut params, Term::LASTING);
         let certificate_pem = params.self_signed(&key)?.pem();
         Ok(Self {
             cluster,
@@ -137,7 +128,18 @@ impl CertificateAuthority {
 
     /// The same for a machine that replaces another one of this name.
     pub fn issue_again(&self, name: NodeName, issue: CertificateIssue) -> Result<Credentials> {
-        let key = KeyPair::generate_for(&PKCS_ED25519)?;
+        self.issue_for(name, issue, Term::LASTING)
+    }
+
+    /// The same with this term.
+    pub fn issue_for(&self, name: NodeName, issue: CertificateIssue, term: Term) -> Result<Credentials> {
+        let applicant = Applicant::generate()?;
+        let certificate = self.certify((name, issue), applicant.key()?, term)?;
+        applicant.admitted(self.certificate_pem.clone(), certificate)
+    }
+
+    /// A certificate in PEM, for a key whose private half is elsewhere.
+    pub fn certify(&self, (name, issue): (NodeName, CertificateIssue), key: MemberKey, term: Term) -> Result<String> {
         let mut params = CertificateParams::new(vec![dns_name(name)])?;
         params.distinguished_name.push(DnType::CommonName, name.to_string());
         let mut who = format!("{}/{}", name.role, name.number);
@@ -145,19 +147,74 @@ impl CertificateAuthority {
             who = format!("{who}/{issue}");
         }
         params.subject_alt_names.push(SanType::URI(uri(self.cluster, &who)?));
+        if term.renewal == Renewal::ByLogin {
+            params.subject_alt_names.push(SanType::URI(LOGIN_URI.try_into()?));
+        }
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
-        validity(&mut params);
+        params.serial_number = Some(SerialNumber::from_slice(&fresh_secret()?[..16]));
+        validity(&mut params, term);
         let issuer = Issuer::from_ca_cert_pem(&self.certificate_pem, &self.key)?;
-        let certificate = params.signed_by(&key, &issuer)?;
-        Ok(Credentials {
-            cluster: self.cluster,
-            name,
-            issue,
-            ca_pem: self.certificate_pem.clone(),
-            certificate_pem: certificate.pem(),
-            key_pem: Zeroizing::new(key.serialize_pem()),
-        })
+        Ok(params.signed_by(&Ed25519(key), &issuer)?.pem())
+    }
+
+    /// Its own certificate, in PEM.
+    #[must_use]
+    pub fn certificate_pem(&self) -> &str {
+        &self.certificate_pem
+    }
+}
+
+struct Ed25519(MemberKey);
+
+impl PublicKeyData for Ed25519 {
+    fn der_bytes(&self) -> &[u8] {
+        &self.0.0
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        &PKCS_ED25519
+    }
+}
+
+/// The SHA-256 hash of an authority's certificate, as `openssl x509 -fingerprint -sha256` has it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fingerprint(pub [u8; 32]);
+
+impl Fingerprint {
+    #[must_use]
+    pub fn of(certificate: &[u8]) -> Self {
+        let hash = digest(&SHA256, certificate);
+        Self(std::array::from_fn(|at| hash.as_ref()[at]))
+    }
+}
+
+/// A private key that has no certificate yet.
+pub struct Applicant(KeyPair);
+
+impl std::fmt::Debug for Applicant {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Applicant(..)")
+    }
+}
+
+impl Applicant {
+    pub fn generate() -> Result<Self> {
+        Ok(Self(KeyPair::generate_for(&PKCS_ED25519)?))
+    }
+
+    pub fn key(&self) -> Result<MemberKey> {
+        member_key(self.0.der_bytes())
+    }
+
+    /// The credentials with these certificates of the authority and of this key, both in PEM.
+    pub fn admitted(&self, ca_pem: String, certificate_pem: String) -> Result<Credentials> {
+        Credentials::checked(
+            ca_pem,
+            certificate_pem,
+            Zeroizing::new(self.0.serialize_pem()),
+            self.key()?,
+        )
     }
 }
 
@@ -173,13 +230,67 @@ impl Credentials {
             }
         })?;
         Ok(Self {
-            cluster: identity.cluster,
-            name: identity.name,
-            issue: identity.issue,
+            identity,
             ca_pem: text(&directory.join("ca.pem"))?.to_string(),
             certificate_pem: certificate_pem.to_string(),
             key_pem: text(&directory.join("key.pem"))?,
         })
+    }
+
+    fn checked(ca_pem: String, certificate_pem: String, key_pem: Zeroizing<String>, key: MemberKey) -> Result<Self> {
+        let certificate = first_certificate(&certificate_pem, Path::new("cert.pem"))?;
+        let credentials = Self {
+            identity: identity_of(&certificate)?,
+            ca_pem,
+            certificate_pem,
+            key_pem,
+        };
+        if credentials.member_key()? != key {
+            return Err(CryptoError::BadCertificate("it is for another key".into()));
+        }
+        Ok(credentials)
+    }
+
+    /// The same with a later certificate, in PEM.
+    pub fn with_certificate(&self, certificate: String) -> Result<Self> {
+        let renewed = Self::checked(
+            self.ca_pem.clone(),
+            certificate,
+            self.key_pem.clone(),
+            self.member_key()?,
+        )?;
+        if !renewed.succeeds(self) {
+            let why = "it is older than the present one; check the clocks of the key servers";
+            return Err(CryptoError::BadCertificate(why.into()));
+        }
+        Ok(renewed)
+    }
+
+    /// Whether these are later credentials of the same member.
+    #[must_use]
+    pub fn succeeds(&self, other: &Self) -> bool {
+        let order = |of: &Self| (of.issue(), of.identity.term.from);
+        (self.name(), &self.ca_pem) == (other.name(), &other.ca_pem)
+            && self.certificate_pem != other.certificate_pem
+            && order(self) >= order(other)
+    }
+
+    /// Replaces `cert.pem`, unless the directory has got another key in the meantime.
+    pub fn save_certificate(&self, directory: &Path) -> Result<()> {
+        let _lock = file::lock(directory)?;
+        if text(&directory.join("key.pem"))? != self.key_pem {
+            return Ok(());
+        }
+        file::replace(&directory.join("cert.pem"), self.certificate_pem.as_bytes())
+    }
+
+    pub fn member_key(&self) -> Result<MemberKey> {
+        member_key(&parse(&self.certificate()?)?.public_key().subject_public_key.data)
+    }
+
+    #[must_use]
+    pub const fn identity(&self) -> PeerIdentity {
+        self.identity
     }
 
     /// Writes the three files. Creates the directory if necessary.
@@ -188,6 +299,7 @@ impl Credentials {
             path: directory.to_path_buf(),
             source,
         })?;
+        let _lock = file::lock(directory)?;
         file::replace(&directory.join("ca.pem"), self.ca_pem.as_bytes())?;
         file::replace(&directory.join("cert.pem"), self.certificate_pem.as_bytes())?;
         file::replace(&directory.join("key.pem"), self.key_pem.as_bytes())
@@ -195,18 +307,18 @@ impl Credentials {
 
     #[must_use]
     pub const fn cluster(&self) -> ClusterId {
-        self.cluster
+        self.identity.cluster
     }
 
     #[must_use]
     pub const fn name(&self) -> NodeName {
-        self.name
+        self.identity.name
     }
 
     /// See [`PeerIdentity::issue`].
     #[must_use]
     pub const fn issue(&self) -> CertificateIssue {
-        self.issue
+        self.identity.issue
     }
 
     /// The certificate of the authority that this member trusts.
@@ -247,22 +359,47 @@ pub fn identity_of(certificate: &CertificateDer<'_>) -> Result<PeerIdentity> {
         cluster,
         name: NodeName::new(role, number),
         issue: CertificateIssue(issue.parse().map_err(|_| bad())?),
+        term: term_of(certificate)?,
     })
 }
 
+pub(crate) fn term_of(certificate: &CertificateDer<'_>) -> Result<Term> {
+    let parsed = parse(certificate)?;
+    let is_login = uris(&parsed)?.contains(&LOGIN_URI);
+    Ok(Term {
+        from: Timestamp::from_parts(parsed.validity().not_before.timestamp(), 0),
+        until: Timestamp::from_parts(parsed.validity().not_after.timestamp(), 0),
+        renewal: if is_login { Renewal::ByLogin } else { Renewal::Automatic },
+    })
+}
+
+fn member_key(bytes: &[u8]) -> Result<MemberKey> {
+    let key = bytes.try_into().map(MemberKey);
+    key.map_err(|_| CryptoError::BadCertificate("its key is not Ed25519".into()))
+}
+
+fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>> {
+    let parsed = X509Certificate::from_der(certificate);
+    Ok(parsed.map_err(|error| CryptoError::BadCertificate(error.into()))?.1)
+}
+
+fn uris<'a>(certificate: &X509Certificate<'a>) -> Result<Vec<&'a str>> {
+    let names = certificate.subject_alternative_name();
+    let names = names.map_err(|error| CryptoError::BadCertificate(error.into()))?;
+    let uri = |name: &GeneralName<'a>| match name {
+        GeneralName::URI(uri) => Some(*uri),
+        _ => None,
+    };
+    let names = names.iter().flat_map(|names| &names.value.general_names);
+    Ok(names.filter_map(uri).collect())
+}
+
 fn uri_of(certificate: &CertificateDer<'_>) -> Result<String> {
-    let (_, parsed) =
-        X509Certificate::from_der(certificate).map_err(|error| CryptoError::BadCertificate(error.into()))?;
-    let names = parsed
-        .subject_alternative_name()
-        .map_err(|error| CryptoError::BadCertificate(error.into()))?;
-    names
-        .iter()
-        .flat_map(|names| &names.value.general_names)
-        .find_map(|name| match name {
-            GeneralName::URI(uri) if uri.starts_with("dfs://") => Some((*uri).to_owned()),
-            _ => None,
-        })
+    let found = uris(&parse(certificate)?)?
+        .into_iter()
+        .find(|uri| uri.starts_with("dfs://"));
+    found
+        .map(str::to_owned)
         .ok_or_else(|| CryptoError::BadCertificate("it has no dfs:// name".into()))
 }
 
@@ -279,9 +416,11 @@ fn uri(cluster: ClusterId, rest: &str) -> Result<rcgen::string::Ia5String> {
     Ok(format!("dfs://{cluster}/{rest}").try_into()?)
 }
 
-fn validity(params: &mut CertificateParams) {
-    params.not_before = rcgen::date_time_ymd(FIRST_YEAR, 1, 1);
-    params.not_after = rcgen::date_time_ymd(LAST_YEAR, 1, 1);
+fn validity(params: &mut CertificateParams, term: Term) {
+    let date = |time: Timestamp| {
+        rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(u64::try_from(time.to_parts().0).unwrap_or(0))
+    };
+    (params.not_before, params.not_after) = (date(term.from), date(term.until));
 }
 
 fn text(path: &Path) -> Result<Zeroizing<String>> {
@@ -305,6 +444,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_renewal_keeps_the_key_and_never_goes_back() {
+        let directory = tempfile::tempdir().unwrap();
+        let ca = CertificateAuthority::generate(ClusterId([7; 16])).unwrap();
+        let (name, issue) = (NodeName::new(Role::Client, 3), CertificateIssue(1));
+        let term = |day: i64| Term::new(Timestamp::from_parts(day * 86_400, 0), Term::USUAL, Renewal::ByLogin);
+        let (first, other) = (
+            ca.issue_for(name, issue, term(20_000)).unwrap(),
+            ca.issue(name).unwrap(),
+        );
+        let renewed = |of: &Credentials, day| {
+            first.with_certificate(ca.certify((name, issue), of.member_key().unwrap(), term(day)).unwrap())
+        };
+        assert!(renewed(&first, 19_999).is_err() && renewed(&other, 20_001).is_err());
+        let second = renewed(&first, 20_001).unwrap();
+        for (before, after) in [(&first, term(20_001)), (&other, Term::LASTING)] {
+            before.save(directory.path()).unwrap();
+            second.save_certificate(directory.path()).unwrap();
+            assert_eq!(Credentials::load(directory.path()).unwrap().identity().term, after);
+        }
+    }
+
+    #[test]
     fn issued_certificates_say_who_they_are_and_survive_their_files() {
         let directory = tempfile::tempdir().unwrap();
         let ca = CertificateAuthority::generate(ClusterId([7; 16])).unwrap();
@@ -322,6 +483,7 @@ mod tests {
                 cluster: ca.cluster(),
                 name,
                 issue: CertificateIssue(0),
+                term: Term::LASTING,
             }
         );
         let again = ca.issue_again(name, CertificateIssue(2)).unwrap();

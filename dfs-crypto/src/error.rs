@@ -43,6 +43,8 @@ pub enum CryptoError {
     Generation(#[from] rcgen::Error),
     #[error("TLS: {0}")]
     Tls(#[from] rustls::Error),
+    #[error("a passphrase cannot be hashed: {0}")]
+    Passphrase(argon2::Error),
     #[error("sealing failed")]
     Seal,
 }
@@ -61,7 +63,10 @@ impl From<CryptoError> for Error {
             | CryptoError::BadFile { .. }
             | CryptoError::BadPublicKey
             | CryptoError::SharesDoNotFit => ErrorCode::InvalidArgument,
-            CryptoError::NoRandomness(_) | CryptoError::Generation(_) | CryptoError::Seal => ErrorCode::Internal,
+            CryptoError::NoRandomness(_)
+            | CryptoError::Generation(_)
+            | CryptoError::Passphrase(_)
+            | CryptoError::Seal => ErrorCode::Internal,
         };
         Self::new(code, error.to_string())
     }

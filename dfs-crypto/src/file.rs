@@ -27,6 +27,15 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     Ok(bytes)
 }
 
+/// Keeps other processes from changing the files in a directory, until the result is dropped.
+pub(crate) fn lock(directory: &Path) -> Result<File> {
+    let locked = File::open(directory).and_then(|file| file.lock().map(|()| file));
+    locked.map_err(|source| CryptoError::File {
+        path: directory.to_path_buf(),
+        source,
+    })
+}
+
 /// Writes a temporary file, syncs it, renames it, and syncs the directory. Only the owner can read
 /// the file.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {

@@ -1,6 +1,6 @@
-//! The keys. A key-encryption key (KEK) wraps the data keys of files. With a key service, each volume
-//! has random KEKs of its own. Without one, a single KEK is derived from the root key. The metadata
-//! servers' own key is always derived from the root key.
+//! The keys. A key-encryption key (KEK) wraps the data keys of files. With a key service, each
+//! volume has random KEKs of its own. Without one, a single KEK is derived from the root key. The
+//! metadata servers' own key is always derived from the root key.
 //!
 //! Only the machine that issues certificates needs the root key. Clients get a
 //! [`Keyring`](crate::Keyring), and metadata servers a [`MetaKey`]. Neither can be derived from the

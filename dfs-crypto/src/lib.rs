@@ -17,10 +17,14 @@ pub mod key;
 pub mod keyring;
 mod lthash;
 pub mod nonce;
+pub mod passphrase;
 pub mod record;
 pub mod signature;
+pub mod term;
 pub mod tls;
 pub mod token;
+#[cfg(test)]
+mod vectors;
 
 pub use block::BlockCipher;
 pub use certificate::{CertificateAuthority, Credentials, PeerIdentity, identity_of};

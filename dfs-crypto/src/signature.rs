@@ -1,14 +1,9 @@
 //! Signatures with the keys of certificates (Ed25519). Metadata servers sign checkpoints of the
 //! audit trail. What TLS signs begins with 64 spaces, so neither can be taken for the other.
 
-use std::sync::Arc;
-
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 use dfs_common::Cause;
-use rustls::RootCertStore;
-use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::certificate::{Credentials, PeerIdentity, identity_of};
@@ -57,15 +52,11 @@ pub struct Verifier {
 
 impl Verifier {
     /// # Errors
-    /// `BadCertificate` unless this authority has issued the certificate. Both are in DER.
+    /// `BadCertificate` unless this authority has issued the certificate, which may have expired
+    /// since. Both are in DER.
     pub fn new(authority: &[u8], certificate: &[u8]) -> Result<Self> {
         let certificate = CertificateDer::from(certificate);
-        let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from(authority.to_vec()))?;
-        WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(default_provider()))
-            .build()
-            .map_err(|error| CryptoError::BadCertificate(error.into()))?
-            .verify_client_cert(&certificate, &[], UnixTime::now())?;
+        crate::tls::verify_issued(authority, &certificate)?;
         let (_, parsed) =
             X509Certificate::from_der(&certificate).map_err(|error| CryptoError::BadCertificate(error.into()))?;
         Ok(Self {

@@ -43,6 +43,30 @@ pub(crate) enum KeyError {
     NotFile(InodeId),
     #[error("inode {0} is older than the key service; run dfs keys rotate first")]
     Unshreddable(InodeId),
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{0}")]
+    BadInvitation(&'static str),
+    #[error("{0}")]
+    BadLogin(&'static str),
+    #[error("the join token {0}; ask an administrator for a new one")]
+    BadToken(&'static str),
+    #[error("the user or the passphrase is wrong")]
+    WrongLogin,
+    #[error("too many attempts; try again in {0} s")]
+    TooManyAttempts(u64),
+    #[error("this cluster has no identity provider; log in with --user, or see: dfs user provider --help")]
+    NoProvider,
+    #[error("the identity provider {0}: {1}")]
+    Provider(String, Cause),
+    #[error("no user is subject {0:?} of the provider; an administrator sets that: dfs user subject")]
+    NoSubject(String),
+    #[error(
+        "the key servers have lost the keys of volume {0}; restore their data, or give up its files: dfs keys rotate {0}"
+    )]
+    VolumeLost(VolumeId),
+    #[error("the key of inode {0} is not from these key servers; just remove the file")]
+    ForeignKey(InodeId),
     #[error("another answer was expected from a server")]
     Unexpected,
 }
@@ -61,10 +85,18 @@ impl Reason for KeyError {
             }
             Self::InUse(..) | Self::TooManyVersions(_) => ErrorCode::Busy,
             Self::File(..) | Self::Stopped(..) => ErrorCode::Internal,
-            Self::Forbidden(..) => ErrorCode::Unauthorized,
+            Self::BadInvitation(_) | Self::BadLogin(_) => ErrorCode::InvalidArgument,
+            Self::NoProvider => ErrorCode::NotSupported,
+            Self::Forbidden(..)
+            | Self::Invalid(_)
+            | Self::BadToken(_)
+            | Self::WrongLogin
+            | Self::TooManyAttempts(_)
+            | Self::Provider(..)
+            | Self::NoSubject(_) => ErrorCode::Unauthorized,
             Self::NotLeader => ErrorCode::NotLeader,
             Self::NoQuorum(_) | Self::Changed | Self::NoMaster | Self::TooFewWrappers { .. } => ErrorCode::Unreachable,
-            Self::Wrapper(..) | Self::WrapperHangs => ErrorCode::NoKey,
+            Self::Wrapper(..) | Self::WrapperHangs | Self::VolumeLost(_) | Self::ForeignKey(_) => ErrorCode::NoKey,
             Self::TooManyVolumes => ErrorCode::NoSpace,
             Self::Unexpected => ErrorCode::BadMessage,
         }

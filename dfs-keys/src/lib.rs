@@ -10,11 +10,19 @@
 //! - A version of a KEK is destroyed only after no file needs it or can still get it (`retire`).
 //! - Each destruction begins a new master key, and every wrapper destroys what wrapped the earlier
 //!   one. So the old log and its backups no longer open.
+//!
+//! Whoever can issue a certificate can get keys. So the key servers issue those too: to members
+//! (`members`), and to machines that join and users who log in (`guests`, decision 49).
 
+mod attempts;
 mod error;
+mod guests;
+mod http;
 mod machine;
 mod masters;
+mod members;
 mod metadata;
+mod provider;
 mod requests;
 mod retire;
 mod server;

@@ -10,8 +10,10 @@ use tokio::sync::watch;
 
 use crate::vault::Vault;
 
-/// The key of the row with revision and master. The other rows are volumes.
+/// The key of the row with revision, master and provider, and the beginnings of all other keys.
 const HEAD: &[u8] = b"head";
+const MEMBER: &[u8] = b"member";
+const VOLUME: &[u8] = b"volume";
 
 #[derive(Debug, Default)]
 pub(crate) struct Machine {
@@ -44,9 +46,12 @@ impl StateMachine for Machine {
             let at = self.position.lock();
             (at.clone(), Arc::clone(&self.vault.borrow()))
         };
-        sink(HEAD, &codec::encode(&(vault.revision, vault.master))?)?;
+        sink(HEAD, &codec::encode(&(vault.revision, vault.master, &vault.provider))?)?;
+        for row in &vault.members {
+            sink(&[MEMBER, row.0.to_string().as_bytes()].concat(), &codec::encode(&row)?)?;
+        }
         for row in &vault.volumes {
-            sink(&[b"volume", &row.0.0.to_be_bytes()[..]].concat(), &codec::encode(&row)?)?;
+            sink(&[VOLUME, &row.0.0.to_be_bytes()[..]].concat(), &codec::encode(&row)?)?;
         }
         Ok(position.unwrap_or_default())
     }
@@ -56,7 +61,10 @@ impl StateMachine for Machine {
         for row in rows {
             let (key, value) = row?;
             if key == HEAD {
-                (vault.revision, vault.master) = codec::decode(&value)?;
+                (vault.revision, vault.master, vault.provider) = codec::decode(&value)?;
+            } else if key.starts_with(MEMBER) {
+                let (name, member) = codec::decode(&value)?;
+                vault.members.insert(name, member);
             } else {
                 let (id, volume) = codec::decode(&value)?;
                 vault.volumes.insert(id, volume);
@@ -95,10 +103,11 @@ impl Seal for Hashed {
 
 #[cfg(test)]
 mod tests {
-    use dfs_common::{Timestamp, VolumeId};
+    use dfs_common::{NodeName, Role, Timestamp, VolumeId};
     use dfs_crypto::MasterKey;
 
     use super::*;
+    use crate::vault::{Change, Member};
 
     #[test]
     fn a_snapshot_restores_the_vault() {
@@ -106,6 +115,9 @@ mod tests {
         let volume = empty.volume(VolumeId(7), &MasterKey::generate().unwrap(), Timestamp::default());
         let command = codec::encode(&empty.put(VolumeId(7), volume.unwrap())).unwrap();
         assert_eq!(machine.apply(&[&command, &command], b"2").unwrap(), [[1], [0]]);
+        let member = Change::Member(NodeName::new(Role::Client, 2), Member::default());
+        let command = codec::encode(&machine.vault.borrow().command(member)).unwrap();
+        assert_eq!(machine.apply(&[&command], b"2").unwrap(), [[1]]);
         let mut rows = Vec::new();
         let mut sink = |key: &[u8], value: &[u8]| {
             rows.push(Ok((key.to_vec(), value.to_vec())));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dfs_common::wire::keys::{Envelope, Master, MasterId, WrapperKind};
-use dfs_common::{NodeName, Result};
+use dfs_common::{ClusterId, NodeName, Result};
 use dfs_crypto::MasterKey;
 use dfs_disk::directory::replace_json;
 use parking_lot::Mutex;
@@ -44,11 +44,14 @@ struct Known {
     /// The present wrapper has wrapped or opened these since the start.
     wrapped: BTreeSet<MasterId>,
     fault: Option<String>,
+    /// The wrapper has no key of a lower generation, not even one whose file is lost.
+    swept_below: u64,
 }
 
 #[derive(Debug)]
 pub(crate) struct Masters {
-    me: NodeName,
+    /// How the labels of this server begin. Other servers and clusters may use the same HSM.
+    prefix: String,
     directory: PathBuf,
     wrapper: Wrapper,
     /// Opens what was wrapped before this server had an HSM.
@@ -60,7 +63,12 @@ pub(crate) struct Masters {
 
 impl Masters {
     /// A damaged file is skipped, since the other servers have the key too.
-    pub(crate) fn open(me: NodeName, directory: PathBuf, wrapper: Wrapper, credentials: &Path) -> Result<Arc<Self>> {
+    pub(crate) fn open(
+        (cluster, me): (ClusterId, NodeName),
+        directory: PathBuf,
+        wrapper: Wrapper,
+        credentials: &Path,
+    ) -> Result<Arc<Self>> {
         fs::create_dir_all(&directory).map_err(KeyError::file(&directory))?;
         let mut known = Known::default();
         for entry in fs::read_dir(&directory).map_err(KeyError::file(&directory))? {
@@ -75,7 +83,7 @@ impl Masters {
             }
         }
         Ok(Arc::new(Self {
-            me,
+            prefix: format!("dfs-{me}-{cluster}-"),
             directory,
             wrapper,
             default_wrapper: Wrapper::new(None, credentials),
@@ -102,7 +110,9 @@ impl Masters {
     }
 
     pub(crate) fn generations(&self) -> BTreeSet<u64> {
-        self.known.lock().files.keys().map(|id| id.generation).collect()
+        let known = self.known.lock();
+        let filed = known.files.keys().map(|id| id.generation);
+        filed.chain([known.swept_below]).collect()
     }
 
     /// Keeps the key in memory. Succeeds if it is also wrapped and on the disk.
@@ -115,7 +125,7 @@ impl Masters {
                 // The file comes first, so that the wrapper never has a key that no file names.
                 None => this.write(MasterFile {
                     master,
-                    label: format!("dfs-{}-{}", this.me, master.id),
+                    label: format!("{}{}", this.prefix, master.id),
                     wrapped: None,
                     for_custodians: master.custodians.map(|to| key.seal_to(to)).transpose()?,
                 })?,
@@ -176,7 +186,7 @@ impl Masters {
                 .cloned()
                 .collect()
         };
-        if old.is_empty() {
+        if old.is_empty() && self.known.lock().swept_below >= present.generation {
             return Ok(());
         }
         self.blocking(move |this| {
@@ -188,9 +198,23 @@ impl Masters {
                 this.known.lock().files.remove(&id);
                 info!(master = %id, "a master key is destroyed");
             }
+            this.sweep(&this.wrapper, present.generation)?;
+            this.sweep(&this.default_wrapper, present.generation)?;
+            this.known.lock().swept_below = present.generation;
             Ok(())
         })
         .await
+    }
+
+    /// Destroys this server's keys of generations below this one.
+    fn sweep(&self, wrapper: &Wrapper, below: u64) -> Result<()> {
+        for label in wrapper.labels()? {
+            let id = label.strip_prefix(&self.prefix).and_then(|id| id.split_once('-'));
+            if id.is_some_and(|(generation, _)| generation.parse().is_ok_and(|generation: u64| generation < below)) {
+                wrapper.destroy(&label)?;
+            }
+        }
+        Ok(())
     }
 
     fn path(&self, id: MasterId) -> PathBuf {
@@ -230,7 +254,13 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let open = |directory: &str| {
             let (me, wrapper) = (NodeName::new(Role::Keys, 1), Wrapper::new(None, scratch.path()));
-            Masters::open(me, scratch.path().join(directory), wrapper, scratch.path()).unwrap()
+            Masters::open(
+                (ClusterId([7; 16]), me),
+                scratch.path().join(directory),
+                wrapper,
+                scratch.path(),
+            )
+            .unwrap()
         };
         let (masters, backup) = (open("data"), open("backup"));
         let mut ids = Vec::new();
@@ -241,6 +271,9 @@ mod tests {
             backup.store(Master { id, custodians }, key).await.unwrap();
             ids.push(id);
         }
+        // As after the loss of a disk.
+        fs::remove_file(masters.path(ids[0])).unwrap();
+        let masters = open("data");
         masters.destroy_others(ids[2]).await.unwrap();
         for masters in [masters, open("data"), open("backup")] {
             for (at, &id) in ids.iter().enumerate() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::wire::keys::{Announcement, KeyEvent, KeyOfFile, KeyServerAnswer, KeyServerRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{InodeId, NodeName, Result};
+use dfs_common::{CertificateIssue, InodeId, KekVersion, NodeName, Result};
 use dfs_net::GroupLeader;
 use tokio::time::Instant;
 
@@ -35,6 +35,20 @@ impl Metadata {
     pub(crate) async fn announce(&self) -> Result<Announcement> {
         match self.ask(KeyServerRequest::Announce).await? {
             KeyServerAnswer::Announced(announcement) => Ok(announcement),
+            _ => Err(KeyError::Unexpected.into()),
+        }
+    }
+
+    pub(crate) async fn floor(&self, request: KeyServerRequest) -> Result<KekVersion> {
+        match self.ask(request).await? {
+            KeyServerAnswer::Floor(floor) => Ok(floor),
+            _ => Err(KeyError::Unexpected.into()),
+        }
+    }
+
+    pub(crate) async fn issue(&self, name: NodeName) -> Result<CertificateIssue> {
+        match self.ask(KeyServerRequest::Issue(name)).await? {
+            KeyServerAnswer::Issue(issue) => Ok(issue),
             _ => Err(KeyError::Unexpected.into()),
         }
     }

@@ -1,25 +1,23 @@
-//! Answers requests. The role in the certificate is checked here. Whether a client may have the keys
-//! of a volume is decided by the metadata group.
+//! Answers requests. The role in the certificate is checked here. Whether a client may have the
+//! keys of a volume is decided by the metadata group.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::net::IpAddr;
 
 use dfs_common::config::Pacing;
 use dfs_common::wire::keys::{
     Envelope, KeyClaim, KeyEvent, KeyReplacement, KeyRequest, KeyResponse, KeyServerRequest, KeyServerStatus, KeyUse,
     Master, PublicKey, VolumeKeks,
 };
+use dfs_common::wire::members::{GuestRequest, GuestResponse, MemberRequest};
 use dfs_common::{ErrorCode, InodeId, KekVersion, MetaId, NodeName, Result, Role, VolumeId, codec};
-use dfs_crypto::MasterKey;
-use dfs_net::{Incoming, Outgoing, Service, Weight, wall_clock};
+use dfs_crypto::{MasterKey, PeerIdentity};
+use dfs_net::{Incoming, Outgoing, Service, Weight};
 use tracing::{info, warn};
 
 use crate::error::KeyError;
-use crate::service::KeyService;
-use crate::vault::Fate;
-
-/// How long a request waits for an audit record that it does not depend on.
-const RECORD_WAIT: Duration = Duration::from_millis(500);
+use crate::service::{KeyService, RECORD_WAIT};
+use crate::vault::{Fate, Volume};
 
 /// The most that the keys of one volume take.
 const KEKS_BYTES: usize = 80 << 10;
@@ -40,7 +38,7 @@ impl Service for KeyService {
     }
 
     async fn call(&self, incoming: Incoming<KeyRequest>) -> Result<Outgoing> {
-        let answer = match self.answer(incoming.peer.name, incoming.request).await {
+        let answer = match self.answer(incoming.peer, incoming.request).await {
             Ok(answer) => answer,
             Err(error) if error.code == ErrorCode::NotLeader => self.redirect(),
             Err(error) => KeyResponse::Failed(error),
@@ -49,6 +47,10 @@ impl Service for KeyService {
             header: codec::encode(&answer)?,
             payload: Vec::new(),
         })
+    }
+
+    async fn call_as_guest(&self, from: IpAddr, request: GuestRequest) -> GuestResponse {
+        self.answer_guest(from, request).await
     }
 }
 
@@ -60,6 +62,8 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::Rotate(_) | KeyRequest::Shred(_) | KeyRequest::ShredVolume(_) | KeyRequest::SetCustodians(_) => {
             (&[Role::Admin], "change or destroy keys")
         }
+        KeyRequest::Member(MemberRequest::Renew(_)) => return Ok(()),
+        KeyRequest::Member(_) => (&[Role::Admin], "admit or exclude members"),
         KeyRequest::Lend { .. } | KeyRequest::Consensus { .. } => (&[Role::Keys], "act as a key server"),
     };
     roles
@@ -69,7 +73,8 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
 }
 
 impl KeyService {
-    async fn answer(&self, peer: NodeName, request: KeyRequest) -> Result<KeyResponse> {
+    async fn answer(&self, identity: PeerIdentity, request: KeyRequest) -> Result<KeyResponse> {
+        let peer = identity.name;
         if let Err(refusal) = authorize(peer, &request) {
             warn!("{refusal}");
             let (asker, detail) = (peer, refusal.to_string());
@@ -91,12 +96,25 @@ impl KeyService {
                 let key = self.masters.key(id).ok_or(KeyError::NoMaster)?;
                 Ok(KeyResponse::Lent(key.seal_to(to)?))
             }
+            KeyRequest::Member(renew @ MemberRequest::Renew(_)) => self.about_members(identity, renew).await,
             _ if !self.leads() => Err(KeyError::NotLeader.into()),
             KeyRequest::Fetch { claim, purpose, to } => self.fetch(peer, claim, purpose, to).await,
+            request => self.administer(identity, request).await,
+        }
+    }
+
+    async fn administer(&self, identity: PeerIdentity, request: KeyRequest) -> Result<KeyResponse> {
+        // The certificate may have been revoked since the last report.
+        self.check_in().await?;
+        self.endpoint.accepts(&identity).map_err(KeyError::Invalid)?;
+        let peer = identity.name;
+        match request {
+            KeyRequest::Member(request) => self.about_members(identity, request).await,
             KeyRequest::Rotate(volume) => self.retire_all(peer, volume, Fate::Rewrap).await,
             KeyRequest::ShredVolume(volume) => self.retire_all(peer, volume, Fate::Erase).await,
             KeyRequest::Shred(inode) => self.shred(peer, inode).await,
             KeyRequest::SetCustodians(key) => self.set_custodians(peer, key).await,
+            _ => Err(KeyError::Unexpected.into()),
         }
     }
 
@@ -147,10 +165,16 @@ impl KeyService {
     async fn fetch(&self, asker: NodeName, claim: KeyClaim, purpose: KeyUse, to: PublicKey) -> Result<KeyResponse> {
         // Otherwise every attempt of a client that waits would be recorded.
         self.opened().await?;
-        self.metadata.ask(KeyServerRequest::Permit { asker, claim }).await?;
-        let id = claim.volume;
+        let floor = self.metadata.floor(KeyServerRequest::Permit { asker, claim }).await?;
+        let (id, has_had_keys) = (claim.volume, floor >= KekVersion::FILES_KEY);
+        // The servers may have been started without their disks. New keys would mix with the old.
+        if has_had_keys && !self.current().await?.volumes.contains_key(&id) {
+            return Err(KeyError::VolumeLost(id).into());
+        }
+        self.change_member(asker, |member| Ok(member.fetched.insert(id)))
+            .await?;
         let fetched = self.change(id, |volume, master| {
-            let now = wall_clock();
+            let now = self.now();
             if purpose == KeyUse::Create && volume.current_for_s(now) == 0 {
                 volume.begin_version(id, master, now)?;
             }
@@ -159,10 +183,15 @@ impl KeyService {
                 current_for_s: volume.current_for_s(now),
             }))
         });
-        fetched.await
+        let fetched = fetched.await?;
+        if !has_had_keys {
+            let (volume, floor) = (id, KekVersion::FILES_KEY);
+            self.metadata.ask(KeyServerRequest::SetFloor { volume, floor }).await?;
+        }
+        Ok(fetched)
     }
 
-    async fn retire_all(&self, by: NodeName, id: VolumeId, fate: Fate) -> Result<KeyResponse> {
+    pub(crate) async fn retire_all(&self, by: NodeName, id: VolumeId, fate: Fate) -> Result<KeyResponse> {
         self.opened().await?;
         let event = match fate {
             Fate::Rewrap => KeyEvent::Rotate(id),
@@ -173,19 +202,30 @@ impl KeyService {
             let versions = volume.versions();
             let mut all = versions.clone();
             all.insert(KekVersion::FILES_KEY);
-            volume.retire((id, master), (&all, fate), (by, wall_clock()))?;
+            volume.retire((id, master), (&all, fate), (by, self.now()))?;
             Ok(KeyResponse::Retiring(id, versions))
         });
-        retired.await
+        let retired = retired.await?;
+        // Now, because the task that destroys versions may be busy with another volume for hours.
+        // If this fails, that task still announces it.
+        let _ = self.metadata.announce().await;
+        Ok(retired)
     }
 
     /// The key is erased first, so that no later version ever wraps it. If this is interrupted, the
     /// inode still names its version, and the request can be repeated.
     async fn shred(&self, by: NodeName, inode: InodeId) -> Result<KeyResponse> {
-        self.opened().await?;
         let mut file = self.metadata.key_of(inode).await?;
+        let (vault, _) = self.opened().await?;
         if file.key.version() == KekVersion::FILES_KEY {
             return Err(KeyError::Unshreddable(inode).into());
+        }
+        let is_known = |volume: &Volume| {
+            volume.versions().contains(&file.key.version())
+                || (file.key.version() < volume.current() && volume.destroyed.is_some())
+        };
+        if !vault.volumes.get(&file.volume).is_some_and(is_known) {
+            return Err(KeyError::ForeignKey(inode).into());
         }
         self.metadata.record(by, KeyEvent::Shred(inode)).await?;
         while !file.key.bytes.is_empty() {
@@ -197,7 +237,7 @@ impl KeyService {
         let (id, version) = (file.volume, BTreeSet::from([file.key.version()]));
         let retired = self.change(id, |volume, master| {
             let existing = &volume.versions() & &version;
-            volume.retire((id, master), (&existing, Fate::Rewrap), (by, wall_clock()))?;
+            volume.retire((id, master), (&existing, Fate::Rewrap), (by, self.now()))?;
             Ok(KeyResponse::Retiring(id, version.clone()))
         });
         retired.await

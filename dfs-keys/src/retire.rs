@@ -16,7 +16,6 @@ use dfs_common::wire::keys::{
 };
 use dfs_common::{InodeId, KekVersion, Result, VolumeId};
 use dfs_crypto::{KeyBinding, Keyring};
-use dfs_net::wall_clock;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
@@ -31,7 +30,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const MOUNTS_POLL: Duration = Duration::from_millis(200);
 
 /// A scan rests this many times as long as it works, so that clients hardly notice it.
-const REST_TIMES: u32 = 4;
+const REST_TIMES: u32 = 9;
 
 type Fates = BTreeMap<KekVersion, Fate>;
 
@@ -94,9 +93,16 @@ impl KeyService {
         ring.set(id, volume.open(id, &master)?);
         self.refresh_mounts(id).await?;
         let floor = highest.next();
-        self.metadata
-            .ask(KeyServerRequest::SetFloor { volume: id, floor })
+        let floor = self
+            .metadata
+            .floor(KeyServerRequest::SetFloor { volume: id, floor })
             .await?;
+        // The vault was restored from a backup that is older than the metadata.
+        if volume.current() < floor {
+            return self
+                .change(id, |volume, master| volume.begin_from(floor, (id, master), self.now()))
+                .await;
+        }
         self.replace_keys(id, &volume.retiring, &ring).await?;
         // Without this loop, a wrapper that is missing would cause one scan after the other.
         while let Err(error) = self.destroy(id, &volume.retiring).await {
@@ -122,6 +128,7 @@ impl KeyService {
 
     async fn replace_keys(&self, volume: VolumeId, fates: &Fates, ring: &Keyring) -> Result<()> {
         let mut position = Some(InodeId(0));
+        self.progress.lock().entry(volume).or_default().skipped = 0;
         while let Some(after) = position {
             let began = Instant::now();
             let versions = fates.keys().copied().collect();
@@ -134,8 +141,10 @@ impl KeyService {
                 return Err(KeyError::Unexpected.into());
             };
             let replacement = |file| self.replacement(volume, file, fates, ring);
+            let found = files.len() as u64;
             let replacements: Vec<_> = files.into_iter().filter_map(replacement).collect();
             let count = replacements.len() as u64;
+            self.progress.lock().entry(volume).or_default().skipped += found - count;
             if count > 0 {
                 self.metadata.ask(KeyServerRequest::Replace(replacements)).await?;
                 self.progress.lock().entry(volume).or_default().files += count;
@@ -182,8 +191,8 @@ impl KeyService {
         let Some(volume) = vault.volumes.get(&id).filter(|_| is_done(&vault)) else {
             return Ok(());
         };
-        let files = self.progress.lock().get(&id).map_or(0, |progress| progress.files);
-        let volume = volume.without_retiring((id, &old), (master, &key), (files, wall_clock()))?;
+        let progress = self.progress.lock().get(&id).cloned().unwrap_or_default();
+        let volume = volume.without_retiring((id, &old), (master, &key), (&progress, self.now()))?;
         let command = vault.rekey(Some(&old), (master, &key), Some((id, volume)))?;
         if vault.master != before.master || !self.propose(&command).await? {
             return Err(KeyError::Changed.into());

@@ -12,11 +12,12 @@ use dfs_common::wire::keys::{KeyRequest, KeyResponse};
 use dfs_common::{Cause, ClusterId, MetaId, NodeName, Result, Role};
 use dfs_consensus::room::Room;
 use dfs_consensus::{Consensus, RaftConsensus, RaftOptions, Transport, reset_for_rebuild};
-use dfs_crypto::{Credentials, Keyring, Recipient};
+use dfs_crypto::{CertificateAuthority, Credentials, Keyring, Recipient};
 use dfs_disk::directory::{LockedDirectory, Unusable};
-use dfs_net::{CancellationToken, Endpoint, GroupLeader};
+use dfs_net::{BootInstant, CancellationToken, Endpoint, GroupLeader};
 use dfs_tasks::keep;
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
 use crate::error::KeyError;
@@ -66,12 +67,13 @@ impl KeyServer {
         }
         let data = lock(&node.data, cluster, name)?;
         let endpoint = Endpoint::bind(&credentials, listen).await?;
+        dfs_net::keep_renewed(&endpoint, &config.credentials, config.key_addresses());
         let peers = GroupLeader::new(endpoint.clone(), Role::Keys, config.key_addresses());
         let peers = Arc::new(peers.ok_or(KeyError::NotMember(name))?);
         let metadata = GroupLeader::new(endpoint.clone(), Role::Meta, config.meta_addresses());
         let wrapper = Wrapper::new(node.wrapper.as_ref(), &config.credentials);
-        let masters = Masters::open(name, node.data.join("masters"), wrapper, &config.credentials)?;
-        let (machine, room) = (Arc::new(Machine::default()), Arc::new(Room::open(&node.data)));
+        let masters = Masters::open((cluster, name), node.data.join("masters"), wrapper, &config.credentials)?;
+        let (machine, room) = (Arc::new(Machine::default()), Arc::new(Room::open_small(&node.data)));
 
         let directory = node.data.join("raft");
         let start_engine = || {
@@ -101,6 +103,11 @@ impl KeyServer {
             ring: Keyring::of_member(config)?,
             progress: Mutex::default(),
             candidate: Mutex::default(),
+            endpoint: endpoint.clone(),
+            authority: CertificateAuthority::load(&config.credentials)?,
+            attempts: Mutex::default(),
+            started: BootInstant::now(),
+            hashing: Arc::new(Semaphore::new(1)),
         });
         let stop = CancellationToken::new();
         let (serving, until) = (endpoint.clone(), stop.clone());

@@ -4,22 +4,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{KeyReport, KeyRequest, KeyResponse, Master, Progress, PublicKey};
-use dfs_common::{ClusterId, Error, MetaId, Result, VolumeId, codec};
+use dfs_common::wire::keys::{
+    KeyReport, KeyRequest, KeyResponse, KeyServerAnswer, KeyServerRequest, Master, Progress, PublicKey,
+};
+use dfs_common::{ClusterId, Error, MetaId, NodeName, Result, Timestamp, VolumeId, codec};
 use dfs_consensus::{Consensus, ConsensusError};
-use dfs_crypto::{Keyring, MasterKey, Recipient};
-use dfs_net::{GroupLeader, wall_clock};
+use dfs_crypto::{CertificateAuthority, Keyring, MasterKey, Recipient};
+use dfs_net::{BootInstant, Endpoint, GroupLeader, wall_clock};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tracing::info;
 
+use crate::attempts::{Attempts, Source};
 use crate::error::KeyError;
 use crate::masters::Masters;
 use crate::metadata::Metadata;
-use crate::vault::{Command, Vault, Volume};
+use crate::vault::{Change, Command, Member, Vault, Volume};
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(3);
+
+/// How long a request waits for an audit record that it does not depend on.
+pub(crate) const RECORD_WAIT: Duration = Duration::from_millis(500);
 
 /// For a question that another key server answers from its memory.
 pub(crate) const PEER_DEADLINE: Duration = Duration::from_secs(1);
@@ -43,6 +49,12 @@ pub(crate) struct KeyService {
     /// A master key that too few servers have stored. The next attempt uses it again, so that
     /// attempts do not fill the HSMs that work.
     pub(crate) candidate: Mutex<Option<(Master, MasterKey)>>,
+    pub(crate) endpoint: Endpoint,
+    pub(crate) authority: CertificateAuthority,
+    /// Their times count from `started`.
+    pub(crate) attempts: Mutex<Attempts>,
+    pub(crate) started: BootInstant,
+    pub(crate) hashing: Arc<Semaphore>,
 }
 
 fn without_quorum(error: ConsensusError) -> Error {
@@ -66,10 +78,37 @@ impl KeyService {
         self.masters.key(vault.master?.id)
     }
 
-    /// The vault with everything that was ever acknowledged, and its master key.
-    pub(crate) async fn opened(&self) -> Result<(Arc<Vault>, MasterKey)> {
+    /// The time of the metadata group, or else this machine's.
+    pub(crate) fn now(&self) -> Timestamp {
+        self.endpoint.group_time().unwrap_or_else(wall_clock)
+    }
+
+    pub(crate) fn attempt(&self, source: Source) -> Result<(), KeyError> {
+        let begun = self.attempts.lock().begin(source, self.started.elapsed());
+        begun.map_err(|wait| KeyError::TooManyAttempts(wait.as_secs() + 1))
+    }
+
+    /// Reports to the metadata leader, and learns which certificates are valid.
+    pub(crate) async fn check_in(&self) -> Result<()> {
+        let KeyServerAnswer::Validity(validity) = self.metadata.ask(KeyServerRequest::Report(self.report())).await?
+        else {
+            return Err(KeyError::Unexpected.into());
+        };
+        self.endpoint.hear_time(validity.time);
+        self.endpoint.refuse(&validity.revoked);
+        self.metadata.0.hear(&validity.meta);
+        Ok(())
+    }
+
+    /// The vault with everything that was ever acknowledged.
+    pub(crate) async fn current(&self) -> Result<Arc<Vault>> {
         self.consensus.read_barrier().await.map_err(without_quorum)?;
-        let vault = self.known();
+        Ok(self.known())
+    }
+
+    /// The same, and its master key.
+    pub(crate) async fn opened(&self) -> Result<(Arc<Vault>, MasterKey)> {
+        let vault = self.current().await?;
         let master = self.master_of(&vault).ok_or(KeyError::NoMaster)?;
         Ok((vault, master))
     }
@@ -99,9 +138,26 @@ impl KeyService {
     ) -> Result<T> {
         loop {
             let (vault, master) = self.opened().await?;
-            let mut volume = vault.volume(id, &master, wall_clock())?;
+            let mut volume = vault.volume(id, &master, self.now())?;
             let outcome = change(&mut volume, &master)?;
             if vault.volumes.get(&id) == Some(&volume) || self.propose(&vault.put(id, volume)).await? {
+                return Ok(outcome);
+            }
+        }
+    }
+
+    /// Like [`Self::change`], for a member.
+    pub(crate) async fn change_member<T>(
+        &self,
+        name: NodeName,
+        change: impl Fn(&mut Member) -> Result<T>,
+    ) -> Result<T> {
+        loop {
+            let vault = self.current().await?;
+            let mut member = vault.member(name);
+            let outcome = change(&mut member)?;
+            let is_same = vault.members.get(&name) == Some(&member);
+            if is_same || self.propose(&vault.command(Change::Member(name, member))).await? {
                 return Ok(outcome);
             }
         }

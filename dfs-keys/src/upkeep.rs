@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::Result;
-use dfs_common::wire::keys::{KEY_REPORT_MS, KeyRequest, KeyResponse, KeyServerRequest, MasterId};
+use dfs_common::wire::keys::{KEY_REPORT_MS, KeyRequest, KeyResponse, MasterId};
 use dfs_crypto::MasterKey;
 use tracing::{debug, info, warn};
 
@@ -46,7 +46,7 @@ pub(crate) async fn keep_master(service: Arc<KeyService>) {
 
 pub(crate) async fn report(service: Arc<KeyService>) {
     loop {
-        if let Err(error) = service.metadata.ask(KeyServerRequest::Report(service.report())).await {
+        if let Err(error) = service.check_in().await {
             debug!(%error, "the metadata leader has not got this server's report");
         }
         tokio::time::sleep(Duration::from_millis(KEY_REPORT_MS)).await;

@@ -2,9 +2,12 @@
 //! plaintext. The leader computes each change from one revision, and it applies only to that one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
-use dfs_common::wire::keys::{Destruction, KEK_VERSIONS_MAX, Master, VolumeKeyStatus};
-use dfs_common::{KekVersion, NodeName, Result, Timestamp, VolumeId};
+use dfs_common::wire::keys::{Destruction, KEK_VERSIONS_MAX, Master, Progress, VolumeKeyStatus};
+use dfs_common::wire::members::{MemberKey, Provider};
+use dfs_common::{CertificateIssue, KekVersion, NodeName, PrincipalName, Result, Timestamp, VolumeId};
+use dfs_crypto::passphrase::PassphraseHash;
 use dfs_crypto::{Kek, Keks, MasterKey, VolumeKey};
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +29,32 @@ pub(crate) struct Vault {
     /// `None` until the first leader has made one.
     pub(crate) master: Option<Master>,
     pub(crate) volumes: BTreeMap<VolumeId, Volume>,
+    pub(crate) members: BTreeMap<NodeName, Member>,
+    pub(crate) provider: Option<Provider>,
+}
+
+/// What is known about the owner of a name in certificates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Member {
+    /// The volumes whose keys it may have.
+    pub(crate) fetched: BTreeSet<VolumeId>,
+    pub(crate) ticket: Option<Ticket>,
+    /// The name with which a user logs in, and the two ways to do that.
+    pub(crate) user: Option<PrincipalName>,
+    pub(crate) passphrase: Option<PassphraseHash>,
+    pub(crate) subject: Option<String>,
+}
+
+/// The record of a join token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Ticket {
+    pub(crate) hash: [u8; 32],
+    pub(crate) address: Option<SocketAddr>,
+    /// A revocation of either name raises its issue, and so ends the token.
+    pub(crate) issue: CertificateIssue,
+    pub(crate) by: (NodeName, CertificateIssue),
+    pub(crate) until: Timestamp,
+    pub(crate) used_for: Option<MemberKey>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,9 +80,21 @@ pub(crate) enum Fate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Command {
     revision: u64,
+    change: Change,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Volume(VolumeId, Volume),
     /// A new master key, and the key of each volume sealed by it.
-    rekey: Option<(Master, BTreeMap<VolumeId, Vec<u8>>)>,
-    volume: Option<(VolumeId, Volume)>,
+    Rekey {
+        master: Master,
+        keys: BTreeMap<VolumeId, Vec<u8>>,
+        changed: Option<(VolumeId, Volume)>,
+    },
+    Member(NodeName, Member),
+    /// A subject names a user only at one issuer, so another issuer ends all subjects.
+    Provider(Option<Provider>),
 }
 
 impl Vault {
@@ -63,14 +104,57 @@ impl Vault {
             return false;
         }
         self.revision += 1;
-        if let Some((master, mut keys)) = command.rekey {
-            self.master = Some(master);
-            for (id, volume) in &mut self.volumes {
-                volume.key = keys.remove(id).unwrap_or_default();
+        match command.change {
+            Change::Volume(id, volume) => drop(self.volumes.insert(id, volume)),
+            Change::Rekey {
+                master,
+                mut keys,
+                changed,
+            } => {
+                self.master = Some(master);
+                for (id, volume) in &mut self.volumes {
+                    volume.key = keys.remove(id).unwrap_or_default();
+                }
+                self.volumes.extend(changed);
+            }
+            Change::Member(name, member) => drop(self.members.insert(name, member)),
+            Change::Provider(provider) => {
+                let before = std::mem::replace(&mut self.provider, provider);
+                if before.is_some_and(|before| self.provider.as_ref().is_none_or(|now| now.issuer != before.issuer)) {
+                    self.members.values_mut().for_each(|member| member.subject = None);
+                }
             }
         }
-        self.volumes.extend(command.volume);
         true
+    }
+
+    pub(crate) const fn command(&self, change: Change) -> Command {
+        Command {
+            revision: self.revision,
+            change,
+        }
+    }
+
+    pub(crate) fn member(&self, name: NodeName) -> Member {
+        self.members.get(&name).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn ticket(&self, hash: [u8; 32]) -> Option<(NodeName, Ticket)> {
+        let (name, member) = self.find(|member| member.ticket.is_some_and(|ticket| ticket.hash == hash))?;
+        Some((name, member.ticket?))
+    }
+
+    pub(crate) fn by_user(&self, user: &PrincipalName) -> Option<(NodeName, &Member)> {
+        self.find(|member| member.user.as_ref() == Some(user))
+    }
+
+    pub(crate) fn by_subject(&self, subject: &str) -> Option<(NodeName, &Member)> {
+        self.find(|member| member.subject.as_deref() == Some(subject))
+    }
+
+    fn find(&self, fits: impl Fn(&Member) -> bool) -> Option<(NodeName, &Member)> {
+        let found = self.members.iter().find(|(_, member)| fits(member));
+        found.map(|(&name, member)| (name, member))
     }
 
     /// The volume, or a new one with its first version.
@@ -94,11 +178,7 @@ impl Vault {
     }
 
     pub(crate) const fn put(&self, id: VolumeId, volume: Volume) -> Command {
-        Command {
-            revision: self.revision,
-            rekey: None,
-            volume: Some((id, volume)),
-        }
+        self.command(Change::Volume(id, volume))
     }
 
     /// Changes from the master key `old` to `new`. `changed` is already sealed by `new`.
@@ -115,16 +195,12 @@ impl Vault {
                 keys.insert(id, new.seal(id, &key)?);
             }
         }
-        Ok(Command {
-            revision: self.revision,
-            rekey: Some((master, keys)),
-            volume: changed,
-        })
+        Ok(self.command(Change::Rekey { master, keys, changed }))
     }
 }
 
 impl Volume {
-    fn current(&self) -> KekVersion {
+    pub(crate) fn current(&self) -> KekVersion {
         self.versions
             .keys()
             .next_back()
@@ -141,10 +217,20 @@ impl Volume {
     }
 
     pub(crate) fn begin_version(&mut self, id: VolumeId, master: &MasterKey, now: Timestamp) -> Result<()> {
+        self.begin_from(KekVersion::FILES_KEY, (id, master), now)
+    }
+
+    /// Begins a version that is at least `least`.
+    pub(crate) fn begin_from(
+        &mut self,
+        least: KekVersion,
+        (id, master): (VolumeId, &MasterKey),
+        now: Timestamp,
+    ) -> Result<()> {
         if self.versions.len() >= KEK_VERSIONS_MAX {
             return Err(KeyError::TooManyVersions(id).into());
         }
-        let version = self.current().next();
+        let version = self.current().next().max(least);
         let sealed = master.open(id, &self.key)?.seal(version, &Kek::generate()?)?;
         self.versions.insert(version, sealed);
         self.current_since = now;
@@ -188,7 +274,7 @@ impl Volume {
         &self,
         (id, old): (VolumeId, &MasterKey),
         (master, new): (Master, &MasterKey),
-        (files, now): (u64, Timestamp),
+        (progress, now): (&Progress, Timestamp),
     ) -> Result<Self> {
         let key = VolumeKey::generate()?;
         let mut versions = BTreeMap::new();
@@ -203,7 +289,8 @@ impl Volume {
             at: now,
             by: self.retired_by.ok_or(KeyError::Changed)?,
             generation: master.id.generation,
-            files,
+            files: progress.files,
+            skipped: progress.skipped,
             is_announced: false,
         };
         Ok(Self {
@@ -264,7 +351,9 @@ mod tests {
         volume.retire((A, &old), (&all, Fate::Rewrap), (ADMIN, NOW)).unwrap();
         assert_eq!(volume.retiring, [(KekVersion(2), Fate::Erase)].into());
         let (second, new) = master(2);
-        let volume = volume.without_retiring((A, &old), (second, &new), (0, NOW)).unwrap();
+        let volume = volume
+            .without_retiring((A, &old), (second, &new), (&Progress::default(), NOW))
+            .unwrap();
         let command = vault.rekey(Some(&old), (second, &new), Some((A, volume))).unwrap();
         assert!(vault.apply(command.clone()));
         assert!(!vault.apply(command), "it was made for another revision");

@@ -104,7 +104,7 @@ pub(crate) fn document() -> String {
     let singles = singles.chain(Reading::EVERY.iter().map(|reading| reading.single()));
     let singles: Vec<_> = singles.collect();
     let sections: [(&str, &[Role]); 5] = [
-        ("Every process", &[Role::Meta, Role::Storage, Role::Client]),
+        ("Every process", &[Role::Meta, Role::Storage, Role::Client, Role::Keys]),
         ("Servers", &[Role::Meta, Role::Storage]),
         ("Metadata servers", &[Role::Meta]),
         ("Storage nodes", &[Role::Storage]),
@@ -153,7 +153,7 @@ pub(crate) fn page(role: Role, format: Format) -> String {
 #[test]
 fn every_process_exports_fewer_than_250_samples_with_known_names() {
     let known = document();
-    for role in [Role::Meta, Role::Storage, Role::Client] {
+    for role in [Role::Meta, Role::Storage, Role::Client, Role::Keys] {
         for format in [Format::Classic, Format::OpenMetrics] {
             let page = page(role, format);
             let samples: Vec<_> = page.lines().filter(|line| !line.starts_with('#')).collect();

@@ -64,9 +64,9 @@ impl There {
         }
     }
 
-    /// Closes the connection if another machine has replaced the peer in the meantime.
+    /// Closes the connection if the peer's certificate has become invalid in the meantime.
     pub(crate) fn still_accepts(&self, standing: Standing) -> Result<Standing, NetError> {
-        let required = self.local.upgrade().map(|local| local.required.clone());
+        let required = self.local.upgrade().map(|local| local.valid.clone());
         match required.map_or(Ok(()), |required| required.check(&standing.identity)) {
             Ok(()) => Ok(standing),
             Err(reason) => {

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::Protocols;
-use dfs_common::{CertificateIssue, Incarnation, NodeName};
-use dfs_crypto::Credentials;
+use dfs_common::wire::members::Revoked;
+use dfs_common::{CertificateIssue, Incarnation, NodeName, Timestamp};
+use dfs_crypto::{Credentials, PeerIdentity};
 use parking_lot::Mutex;
 use quinn::VarInt;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +17,7 @@ use crate::boxed::BoxFuture;
 use crate::connect::There;
 use crate::error::NetError;
 use crate::liveness::{self, Watched};
-use crate::local::Local;
+use crate::local::{Local, Presented};
 use crate::peer::{Peer, PeerInner};
 use crate::server::{self, Service};
 
@@ -121,13 +122,56 @@ impl Endpoint {
     /// whichever side connects, and closes its connections. An issue below the one already required
     /// has no effect.
     pub fn require(&self, name: NodeName, issue: CertificateIssue) {
-        if !self.inner.local.required.raise(name, issue) {
+        if !self.inner.local.valid.raise(name, issue) {
             return;
         }
         let peers = self.inner.peers.lock();
         for (_, peer) in peers.iter().filter(|((of, _), _)| *of == name) {
-            peer.close("another machine takes its place");
+            peer.close("its certificate is no longer valid");
         }
+    }
+
+    /// [`Self::require`] for each of these.
+    pub fn refuse(&self, revoked: &Revoked) {
+        for (&name, &issue) in revoked {
+            self.require(name, issue);
+        }
+    }
+
+    /// Takes the time of the metadata group, by which the certificates of peers expire.
+    pub fn hear_time(&self, time: Timestamp) {
+        self.inner.local.valid.hear_time(time);
+    }
+
+    /// `None`: it was not heard lately.
+    #[must_use]
+    pub fn group_time(&self) -> Option<Timestamp> {
+        self.inner.local.valid.time()
+    }
+
+    /// # Errors
+    /// The reason, if this certificate has become invalid since its connection was made.
+    pub fn accepts(&self, peer: &PeerIdentity) -> Result<(), String> {
+        self.inner.local.valid.check(peer)
+    }
+
+    #[must_use]
+    pub fn credentials(&self) -> Credentials {
+        self.inner.local.presented.lock().credentials.clone()
+    }
+
+    /// Uses later credentials of the same member. Requests in flight finish on their connections,
+    /// which end after them.
+    pub(crate) fn present(&self, credentials: &Credentials) -> Result<(), NetError> {
+        *self.inner.local.presented.lock() = Presented::new(credentials)?;
+        self.inner.peers.lock().values().for_each(|peer| peer.retire());
+        Ok(())
+    }
+
+    /// A way to this endpoint that does not keep its socket open.
+    pub(crate) fn downgrade(&self) -> impl Fn() -> Option<Self> + Send + use<> {
+        let weak = Arc::downgrade(&self.inner);
+        move || weak.upgrade().map(|inner| Self { inner })
     }
 
     /// A handle on another process. It connects when it is first used. All handles on one peer

@@ -2,6 +2,7 @@
 //! and follows their hints. Mounts and storage nodes reach the metadata leader faster, with the
 //! parts in [`crate::group`].
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::endpoint::Endpoint;
-use crate::group::Servers;
+use crate::error::NetError;
+use crate::group::{Server, Servers};
 
 /// Time for each server in the first round. It doubles with each round, because a leader may itself
 /// wait for another group.
@@ -87,6 +89,16 @@ impl GroupLeader {
         self.servers.lock().iter().map(|server| server.id).collect()
     }
 
+    /// Records where the servers are now.
+    pub fn hear(&self, addresses: &BTreeMap<MetaId, SocketAddr>) {
+        self.servers.lock().hear(addresses);
+    }
+
+    /// Where each server is, as far as that is known.
+    pub fn addresses(&self) -> Vec<(MetaId, SocketAddr)> {
+        self.servers.lock().iter().map(Server::target).collect()
+    }
+
     /// Where the configuration has that server.
     pub fn address(&self, id: MetaId) -> Option<SocketAddr> {
         self.servers.lock().configured().get(&id).copied()
@@ -110,12 +122,14 @@ impl GroupLeader {
     /// Sends `request` until the leader answers. It may arrive several times.
     ///
     /// # Errors
-    /// A final one from the leader. Otherwise the most telling one before the deadline.
+    /// A final one from the leader, or the refusal of this certificate by all servers. Otherwise the
+    /// most telling one before the deadline.
     pub async fn ask<A: Redirect>(&self, request: &(impl Serialize + Sync), deadline: Instant) -> Result<A> {
         let count = self.servers.lock().len();
         let mut attempt = FIRST_ATTEMPT;
-        let mut from_server: Option<Error> = None;
+        let (mut from_server, mut refusal): (Option<Error>, Option<Error>) = (None, None);
         loop {
+            let mut refusals = 0;
             for _ in 0..count {
                 let (at, (id, address)) = {
                     let servers = self.servers.lock();
@@ -132,12 +146,15 @@ impl GroupLeader {
                     Ok(Ok(hint)) => (hint, from_server.get_or_insert_with(|| NoLeader(name).into()).clone()),
                     Err(error) => {
                         self.servers.lock()[at].failed();
+                        if matches!(error, NetError::Refused { .. }) {
+                            (refusal, refusals) = (Some(error.clone().into()), refusals + 1);
+                        }
                         (None, from_server.clone().unwrap_or_else(|| error.into()))
                     }
                 };
                 self.move_on(at, hint);
-                if Instant::now() + PAUSE >= deadline {
-                    return Err(error);
+                if refusals == count || Instant::now() + PAUSE >= deadline {
+                    return Err(refusal.unwrap_or(error));
                 }
             }
             attempt = (attempt * 2).min(LONGEST_ATTEMPT);

@@ -5,16 +5,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use dfs_common::wire::{ALPN, Introduction, Protocols};
-use dfs_common::{ClusterId, Incarnation, NodeName};
-use dfs_crypto::{Credentials, tls};
+use dfs_common::{ClusterId, Incarnation, NodeName, Role};
+use dfs_crypto::Credentials;
+use dfs_crypto::tls::{self, Guests};
+use parking_lot::Mutex;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{ClientConfig, Runtime, ServerConfig, TokioRuntime};
 
 use crate::error::NetError;
 use crate::initials::Sieved;
-use crate::issues::RequiredIssues;
 use crate::liveness::greeting::WatchSecret;
 use crate::transport::{self, Transports};
+use crate::validity::Valid;
 
 pub(crate) struct Local {
     pub(crate) quic: quinn::Endpoint,
@@ -26,10 +28,32 @@ pub(crate) struct Local {
     pub(crate) incarnation: Incarnation,
     pub(crate) address: SocketAddr,
     pub(crate) watch_secret: Arc<WatchSecret>,
-    pub(crate) required: RequiredIssues,
+    pub(crate) valid: Valid,
     transports: Transports,
-    client_crypto: Arc<QuicClientConfig>,
-    server_crypto: Arc<QuicServerConfig>,
+    pub(crate) presented: Mutex<Presented>,
+}
+
+/// The credentials that new connections use.
+pub(crate) struct Presented {
+    pub(crate) credentials: Credentials,
+    client: Arc<QuicClientConfig>,
+    server: Arc<QuicServerConfig>,
+}
+
+impl Presented {
+    pub(crate) fn new(credentials: &Credentials) -> Result<Self, NetError> {
+        let guests = match credentials.name().role {
+            Role::Keys => Guests::Welcome,
+            _ => Guests::Refused,
+        };
+        let server = tls::server_config(credentials, ALPN, guests).map_err(NetError::credentials)?;
+        let client = tls::client_config(credentials, ALPN).map_err(NetError::credentials)?;
+        Ok(Self {
+            credentials: credentials.clone(),
+            client: Arc::new(QuicClientConfig::try_from(client).map_err(NetError::credentials)?),
+            server: Arc::new(QuicServerConfig::try_from(server).map_err(NetError::credentials)?),
+        })
+    }
 }
 
 impl Local {
@@ -39,10 +63,7 @@ impl Local {
         listen: SocketAddr,
         incarnation: Incarnation,
     ) -> Result<Self, NetError> {
-        let server = tls::server_config(credentials, ALPN).map_err(NetError::credentials)?;
-        let client = tls::client_config(credentials, ALPN).map_err(NetError::credentials)?;
-        let server_crypto = Arc::new(QuicServerConfig::try_from(server).map_err(NetError::credentials)?);
-        let client_crypto = Arc::new(QuicClientConfig::try_from(client).map_err(NetError::credentials)?);
+        let presented = Mutex::new(Presented::new(credentials)?);
         let socket = transport::socket(listen).await?;
         let fail = |error: std::io::Error| NetError::Bind {
             address: listen,
@@ -65,10 +86,9 @@ impl Local {
             incarnation,
             address,
             watch_secret: Arc::new(WatchSecret::draw()?),
-            required: RequiredIssues::default(),
+            valid: Valid::default(),
             transports: Transports::new(),
-            client_crypto,
-            server_crypto,
+            presented,
         })
     }
 
@@ -80,19 +100,19 @@ impl Local {
     }
 
     pub(crate) fn client_config(&self, toward: SocketAddr) -> ClientConfig {
-        let mut config = ClientConfig::new(Arc::clone(&self.client_crypto) as _);
+        let mut config = ClientConfig::new(Arc::clone(&self.presented.lock().client) as _);
         config.transport_config(self.transports.toward(toward.ip()));
         config
     }
 
     /// Starts to answer handshakes. Earlier ones are dropped, and the other side tries again.
     pub(crate) fn accept_connections(&self) {
-        let config = ServerConfig::with_crypto(Arc::clone(&self.server_crypto) as _);
+        let config = ServerConfig::with_crypto(Arc::clone(&self.presented.lock().server) as _);
         self.quic.set_server_config(Some(config));
     }
 
     pub(crate) fn server_config(&self, toward: SocketAddr) -> ServerConfig {
-        let mut config = ServerConfig::with_crypto(Arc::clone(&self.server_crypto) as _);
+        let mut config = ServerConfig::with_crypto(Arc::clone(&self.presented.lock().server) as _);
         config.transport_config(self.transports.toward(toward.ip()));
         config
     }

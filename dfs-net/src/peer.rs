@@ -230,6 +230,13 @@ impl PeerInner {
         }
     }
 
+    /// Makes the next requests use new connections.
+    pub(crate) fn retire(&self) {
+        for slot in self.bulk.iter().chain([&self.control]) {
+            slot.state.lock().standing = None;
+        }
+    }
+
     fn exchange<'a>(
         &'a self,
         lane: Lane,

@@ -2,6 +2,7 @@
 //! one task per request.
 
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use dfs_common::config::Pacing;
 use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
+use dfs_common::wire::members::{GuestRequest, GuestResponse};
 use dfs_common::wire::{Hello, Lane};
 use dfs_common::{Error, ErrorCode, Reason, Role, Trace, codec};
 use dfs_crypto::{PeerIdentity, identity_of};
@@ -23,6 +25,7 @@ use tracing::{debug, warn};
 use crate::boxed::BoxFuture;
 use crate::connect::{HELLO_MAX_BYTES, REFUSED, peer_certificate, refusal};
 use crate::frame::{self, FrameError, Prefix};
+use crate::guests::{self, Guests};
 use crate::handshakes::{Handshake, Handshakes, Standing};
 use crate::local::Local;
 use crate::pacing::{Class, REQUEST_COST, transfer_cost};
@@ -62,6 +65,9 @@ struct Caller {
     protocol: u32,
 }
 
+/// A connection without a caller is that of a guest.
+type Established = (Connection, Option<Caller>);
+
 /// A response.
 #[derive(Debug, Default)]
 pub struct Outgoing {
@@ -96,11 +102,17 @@ pub trait Service: Send + Sync + 'static {
     }
 
     fn call(&self, request: Incoming<Self::Request>) -> impl Future<Output = Result<Outgoing, Error>> + Send;
+
+    /// Answers a caller without a certificate. Only key servers have such callers.
+    fn call_as_guest(&self, _from: IpAddr, _request: GuestRequest) -> impl Future<Output = GuestResponse> + Send {
+        async { GuestResponse::Failed(ErrorCode::Unauthorized.into()) }
+    }
 }
 
 pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shutdown: CancellationToken) {
     let handshakes = Handshakes::default();
     let shares = Arc::new(Shares::new(service.pacing()));
+    let guests = Arc::new(Guests::new());
     endpoint.accept_connections();
     loop {
         let incoming = tokio::select! {
@@ -131,10 +143,11 @@ pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shu
             shutdown.clone(),
             Arc::clone(&shares),
         );
+        let guests = Arc::clone(&guests);
         tokio::spawn(async move {
             tokio::select! {
                 () = shutdown.cancelled() => {}
-                () = connection(&endpoint, &service, (incoming, handshake), &shares) => {}
+                () = connection(&endpoint, &service, (incoming, handshake), (&shares, &guests)) => {}
             }
         });
     }
@@ -144,13 +157,22 @@ async fn connection<S: Service>(
     endpoint: &Local,
     service: &Arc<S>,
     (incoming, handshake): (quinn::Incoming, Handshake),
-    shares: &Shares,
+    (shares, guests): (&Shares, &Guests),
 ) {
     let address = incoming.remote_address();
     let established = timeout(HANDSHAKE_TIMEOUT, establish(endpoint, incoming)).await;
     drop(handshake);
     let (connection, caller) = match established {
-        Ok(Ok(established)) => established,
+        Ok(Ok((connection, Some(caller)))) => (connection, caller),
+        Ok(Ok((connection, None))) => {
+            if let Some(_place) = guests.place(address.ip()) {
+                Box::pin(guests::attend(&connection, |request| {
+                    service.call_as_guest(address.ip(), request)
+                }))
+                .await;
+            }
+            return;
+        }
         Ok(Err(reason)) => {
             if let Some(reason) = reason {
                 Count::RefusedConnections.add(1);
@@ -190,7 +212,7 @@ async fn connection<S: Service>(
     };
     tokio::select! {
         () = serve => {}
-        reason = endpoint.required.refused(&peer) => {
+        reason = endpoint.valid.refused(&peer) => {
             warn!(%address, "ended a connection: {reason}");
             connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());
         }
@@ -199,10 +221,7 @@ async fn connection<S: Service>(
 
 /// Does the handshake, and checks the identity and the `Hello`. `Err(Some(reason))` is a refusal
 /// that is worth a log line, `Err(None)` a connection that merely ended.
-fn establish(
-    endpoint: &Local,
-    incoming: quinn::Incoming,
-) -> BoxFuture<'_, Result<(Connection, Caller), Option<String>>> {
+fn establish(endpoint: &Local, incoming: quinn::Incoming) -> BoxFuture<'_, Result<Established, Option<String>>> {
     Box::pin(async move {
         let certificates = |error: ConnectionError| {
             refusal(&error).map(|reason| format!("its certificate is not accepted here, or it does not accept ours ({reason}); both must be of this cluster's CA"))
@@ -217,11 +236,10 @@ fn establish(
             connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());
             Some(reason)
         };
-        let identity = peer_certificate(&connection)
-            .ok_or_else(|| refuse(&connection, "it presented no certificate".to_owned()))
-            .and_then(|certificate| {
-                identity_of(&certificate).map_err(|error| refuse(&connection, error.to_string()))
-            })?;
+        let Some(certificate) = peer_certificate(&connection) else {
+            return Ok((connection, None));
+        };
+        let identity = identity_of(&certificate).map_err(|error| refuse(&connection, error.to_string()))?;
         if identity.cluster != endpoint.cluster {
             return Err(refuse(
                 &connection,
@@ -232,7 +250,7 @@ fn establish(
             ));
         }
         endpoint
-            .required
+            .valid
             .check(&identity)
             .map_err(|reason| refuse(&connection, reason))?;
         endpoint.socket.met(connection.remote_address().ip());
@@ -262,7 +280,7 @@ fn establish(
             lane,
             protocol,
         };
-        Ok((connection, caller))
+        Ok((connection, Some(caller)))
     })
 }
 

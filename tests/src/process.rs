@@ -71,6 +71,24 @@ pub fn dfs_binary() -> &'static Path {
     })
 }
 
+/// A process without output, which is killed when this is dropped.
+#[derive(Debug)]
+pub struct Running(std::process::Child);
+
+impl Running {
+    pub fn start(command: &mut Command) -> Self {
+        let quiet = command.stdout(Stdio::null()).stderr(Stdio::null());
+        Self(quiet.spawn().expect("the program starts"))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
 /// A binary that is built together with the tests, in the same directory as the running test.
 #[must_use]
 pub fn harness_binary(name: &str) -> PathBuf {

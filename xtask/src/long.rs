@@ -64,13 +64,22 @@ const ALL: &[Long] = &[
         name: "posix",
         takes: "some hours",
         what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",
-        run: |more| ignored_tests(&with(&["--skip", "keys::"], more)),
+        run: |more| {
+            ignored_tests(&with(
+                &["--skip", "keys::", "--skip", "members::", "--skip", "peers::"],
+                more,
+            ))
+        },
     },
     Long {
-        name: "keys",
-        takes: "4 min",
-        what: "the rotation of 20,000 files under load, and OpenBao from PyPI as a wrapper",
-        run: |more| ignored_tests(&with(&["keys::"], more)),
+        name: "access",
+        takes: "6 min",
+        what: "the rotation of 20,000 files; from PyPI and npm: OpenBao, an identity provider, JWT libraries, vectors",
+        run: |more| {
+            let vectors = "test --release --workspace --tests -- --include-ignored --nocapture vectors::";
+            cargo(&vectors.split(' ').collect::<Vec<_>>())?;
+            ignored_tests(&with(&["keys::", "members::", "peers::"], more))
+        },
     },
     Long {
         name: "fuzz",

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use dfs_audit::{Actor, Record, RecordedPlace};
 use dfs_common::wire::keys::{KeyEvent, list_versions};
+use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
 use dfs_common::{Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalName, SessionId, Timestamp, User};
 
@@ -244,6 +245,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             ("set-audit", None, detail)
         }
         CommandKind::Keys(KeyCommand::Record(event)) => of_keys(event),
+        CommandKind::Revoke(name) => ("revoke-certificates", None, name.to_string()),
         CommandKind::EmptyTrash(entries) => {
             let entries = entries.iter();
             return entries
@@ -267,6 +269,11 @@ fn of_keys(event: &KeyEvent) -> (&'static str, Option<InodeId>, String) {
         }
         KeyEvent::SetCustodians => ("set-custodians", None, String::new()),
         KeyEvent::Recover => ("recover-keys", None, String::new()),
+        KeyEvent::Member(MemberEvent::Renew) => ("renew-certificate", None, String::new()),
+        KeyEvent::Member(MemberEvent::Invite(name)) => ("invite", None, name.to_string()),
+        KeyEvent::Member(MemberEvent::Join(how)) => ("join", None, how.clone()),
+        KeyEvent::Member(MemberEvent::LogIn(how)) => ("log-in", None, how.clone()),
+        KeyEvent::Member(MemberEvent::SetLogin(what)) => ("set-log-in", None, what.clone()),
     }
 }
 

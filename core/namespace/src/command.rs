@@ -151,6 +151,8 @@ pub enum CommandKind {
     SetAudit(AuditSettings),
     Health(HealthCommand),
     Keys(KeyCommand),
+    /// Revokes all certificates that were issued for this name.
+    Revoke(NodeName),
 }
 
 /// What the key service changes in the metadata.
@@ -204,6 +206,7 @@ impl CommandKind {
                 | Self::SetAudit(_)
                 | Self::IssueToken { .. }
                 | Self::RevokeToken { .. }
+                | Self::Revoke(_)
                 | Self::SetVolume { .. }
                 | Self::Health(HealthCommand::Mute { .. })
         )

@@ -108,7 +108,8 @@ impl Reason for Refusal {
             Self::DefaultOfFile => ErrorCode::AccessDenied,
             Self::OtherAttribute | Self::NotFromRows => ErrorCode::NotSupported,
             Self::StaleCut { .. } => ErrorCode::StaleCut,
-            Self::KeyOfOtherVolume(_) | Self::KekRetired(..) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
+            Self::KeyOfOtherVolume(_) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
+            Self::KekRetired(..) => ErrorCode::NoKey,
             Self::KeyTooLong => ErrorCode::BadMessage,
         }
     }

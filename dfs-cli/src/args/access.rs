@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use dfs_common::time::read_seconds;
 use dfs_common::{Permissions, PrincipalName, TokenId};
 
-use super::show::{ClusterArgs, ShowArgs, WhereArgs};
+use super::members::LoginVerb;
+use super::show::{ClusterArgs, ShowArgs, WhereArgs, seconds};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserVerb {
@@ -14,9 +14,9 @@ pub(crate) enum UserVerb {
     Add {
         /// Lower-case letters, digits and -_.
         name: PrincipalName,
-        /// Directory to make for the user's machine
+        /// Directory to make for the user's machine [default: none; the user will log in]
         #[arg(long, value_name = "DIR")]
-        to: PathBuf,
+        to: Option<PathBuf>,
         #[command(flatten)]
         is: UserArgs,
         #[command(flatten)]
@@ -44,6 +44,8 @@ pub(crate) enum UserVerb {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
+    #[command(flatten)]
+    Login(LoginVerb),
     /// Issue new credentials for a user
     Credentials {
         name: PrincipalName,
@@ -232,10 +234,6 @@ fn count(text: &str) -> Result<Limit, String> {
             .map(|count| Limit(Some(count)))
             .map_err(|_| "neither a number nor none".to_owned()),
     }
-}
-
-pub(super) fn seconds(text: &str) -> Result<u32, String> {
-    read_seconds(text).ok_or_else(|| "not a time such as 30m, 12h or 7d".to_owned())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Subcommand};
 
-use super::access::seconds;
+use super::show::seconds;
 use super::show::{ClusterArgs, ShowArgs};
 
 #[derive(Debug, Subcommand)]

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use dfs_common::HealthCode;
 
-use super::access::seconds;
+use super::show::seconds;
 use super::show::{ClusterArgs, Format, ShowArgs};
 
 #[derive(Debug, Args)]

@@ -12,8 +12,8 @@ pub(crate) enum KeysVerb {
     Status(ShowArgs),
     /// List the key versions of each volume, and the progress of rotations
     List(ShowArgs),
-    /// Give a volume a new key at once; its files' keys are wrapped again in the background, and the
-    /// old versions are destroyed last
+    /// Give a volume a new key at once; its files' keys are wrapped again in the background, and
+    /// the old versions are destroyed last
     Rotate {
         /// The volume, by its path or id from `dfs keys list`; / is the default volume
         #[arg(required_unless_present = "all", conflicts_with = "all")]

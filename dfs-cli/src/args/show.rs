@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use dfs_common::time::read_seconds;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
@@ -15,7 +16,8 @@ pub(crate) enum Format {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ClusterArgs {
-    /// The cluster's file [default: that of the last development cluster, or /etc/dfs/cluster.toml]
+    /// The cluster's file [default: that of the last development cluster or log-in, or
+    /// /etc/dfs/cluster.toml]
     #[arg(long, value_name = "FILE", env = "DFS_CLUSTER")]
     pub(crate) cluster: Option<PathBuf>,
 }
@@ -35,4 +37,8 @@ pub(crate) struct WhereArgs {
     pub(crate) path: PathBuf,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
+}
+
+pub(super) fn seconds(text: &str) -> Result<u32, String> {
+    read_seconds(text).ok_or_else(|| "not a time such as 30m, 12h or 7d".to_owned())
 }

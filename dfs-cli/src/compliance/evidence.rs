@@ -282,32 +282,35 @@ fn encryption(facts: &Facts) -> Evidence {
         summary: "Requests between processes, file data and metadata are encrypted; no setting turns that off"
             .to_owned(),
         command: "dfs verify PATH",
-        tables: vec![sheet(
-            "Encryption as configured here",
-            &["what", "how", "who can decrypt it"],
-            vec![
-                row(
-                    "requests between processes",
-                    "TLS 1.3, with certificates of both sides",
-                    "the two processes",
-                ),
-                row(
-                    "data of files on disks",
-                    &of_clients,
-                    "clients; storage nodes have no key",
-                ),
-                row(
-                    "names, attributes and the audit trail on disks",
-                    CIPHER,
-                    "metadata servers",
-                ),
-                row(
-                    "metrics, if exported",
-                    "not encrypted; figures without names",
-                    "everybody who can connect",
-                ),
-            ],
-        )],
+        tables: vec![
+            sheet(
+                "Encryption as configured here",
+                &["what", "how", "who can decrypt it"],
+                vec![
+                    row(
+                        "requests between processes",
+                        "TLS 1.3, with certificates of both sides",
+                        "the two processes",
+                    ),
+                    row(
+                        "data of files on disks",
+                        &of_clients,
+                        "clients; storage nodes have no key",
+                    ),
+                    row(
+                        "names, attributes and the audit trail on disks",
+                        CIPHER,
+                        "metadata servers",
+                    ),
+                    row(
+                        "metrics, if exported",
+                        "not encrypted; figures without names",
+                        "everybody who can connect",
+                    ),
+                ],
+            ),
+            records("Rotations and shreddings", &facts.happened.keys),
+        ],
     }
 }
 

@@ -43,6 +43,7 @@ pub(super) struct Facts {
     /// Of the root directory, from which new directories get theirs.
     pub(super) policy: Option<Policy>,
     pub(super) cipher_library: CipherLibrary,
+    pub(super) has_key_service: bool,
     pub(super) status: ClusterStatus,
     pub(super) scrubs: Vec<(StorageId, dfs_common::Result<ScrubReport>)>,
     pub(super) damage: Vec<(MetaId, dfs_common::Result<Vec<MetaDamage>>)>,
@@ -69,6 +70,7 @@ pub(super) struct Shown {
 /// What the records of the period say.
 pub(super) struct Happened {
     pub(super) grants: Shown,
+    pub(super) keys: Shown,
     pub(super) inherited: usize,
     pub(super) bits: usize,
     pub(super) policies: usize,
@@ -137,6 +139,7 @@ pub(super) async fn gather(loaded: &Loaded, period: Range<Timestamp>) -> Outcome
         reviews,
         policy,
         cipher_library: loaded.config.cipher_library,
+        has_key_service: !loaded.config.keys.is_empty(),
         damage: client.meta_damage().await,
         users,
         status,
@@ -165,6 +168,7 @@ async fn happened(client: &AdminClient, history: &History<'_>, all: &[Numbered<'
     let paths = &mut Paths::default();
     Ok(Happened {
         grants: shown(client, paths, &history.grants, all).await?,
+        keys: shown(client, paths, &history.keys, all).await?,
         inherited: history.inherited.len(),
         bits: history.bits,
         policies: history.policies,

@@ -7,11 +7,11 @@ use crate::output::utc;
 
 /// True for every cluster.
 const ALWAYS: [&str; 13] = [
-    "Key rotation: the keys that encrypt data and metadata are never replaced. Certificates are, with dfs credentials \
-     renew, but not by themselves",
+    "Key rotation: it replaces the keys that wrap the keys of files. Those of the files themselves, and that of the \
+     metadata, are never replaced",
     "Backups: dfs makes none. Replicas do not protect against a removal, and the trash of a directory only for a time",
-    "Failed log-ins by password: there are no passwords. Users and machines prove themselves with certificates, and a \
-     connection without a valid one ends before there is anything to record",
+    "Connections with an invalid, expired or revoked certificate: only the logs of servers have them. Failed log-ins \
+     are among the refused requests, unless they failed at an identity provider",
     "Reading and writing the content of files: only refusals are recorded",
     "Which person acted: a record names the certificate, and for a host's local user the uid that the host states",
     "The past of what is marked as present: users, access lists, tokens, levels and replicas are shown as they were when \
@@ -20,8 +20,8 @@ const ALWAYS: [&str; 13] = [
      To see that for a file: dfs acl explain PATH --as USER",
     "Damage from before the last start of a server, except in the findings",
     "Which data is personal, for what it is used, and how long it has to be kept",
-    "Hosts whose certificates were issued but not used in the period. A lost host certificate cannot be revoked alone",
-    "Who has root.key, from which all keys follow",
+    "Hosts whose certificates were issued but not used in the period",
+    "Who has root.key, the key of the certificate authority, and the shares of custodians",
     "What the logs of servers and mounts contain: they are not encrypted, and may name files",
     "Everything outside dfs: the machines, their users and administrators, rooms, contracts and procedures",
 ];
@@ -51,6 +51,9 @@ pub(super) fn gaps(facts: &Facts) -> Vec<String> {
         .any(|event| event.problem.code == HealthCode::DataLost)
     {
         gaps.push("The content of lost data: see the findings with the code DATA_LOST".to_owned());
+    }
+    if !facts.has_key_service {
+        gaps.push("Rotation and shredding: this cluster has no key service, so all clients share one key".to_owned());
     }
     gaps.extend(ALWAYS.map(str::to_owned));
     gaps

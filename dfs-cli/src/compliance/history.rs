@@ -22,6 +22,8 @@ pub(super) struct History<'a> {
     /// Changes of levels, conflict policies and trash times.
     pub(super) policies: usize,
     pub(super) administration: Vec<&'a Numbered<'a>>,
+    /// Rotations, shreddings and destructions of keys, and what custodians did.
+    pub(super) keys: Vec<&'a Numbered<'a>>,
     pub(super) refusals: Vec<&'a Numbered<'a>>,
     /// Refusals that were counted and not recorded, because there were too many at once.
     pub(super) refusals_omitted: u64,
@@ -82,9 +84,18 @@ impl<'a> History<'a> {
             "open-session" => self.sessions_opened += 1,
             // Tools of administrators have short sessions, which they end themselves.
             "end-session" if is_admin && opener != Some(&record.by) => self.evictions.push(numbered),
-            "end-session" => {}
+            "end-session" | "fetch-keys" | "renew-certificate" => {}
+            "rotate-keys" | "shred" | "destroy-keys" | "set-custodians" | "recover-keys" => self.keys.push(numbered),
             "set-access" if record.detail.starts_with(INHERITED) => self.inherited.push(numbered),
-            "add-user" | "set-user" | "set-access" | "issue-token" | "revoke-token" => self.grants.push(numbered),
+            "add-user"
+            | "set-user"
+            | "set-access"
+            | "issue-token"
+            | "revoke-token"
+            | "set-log-in"
+            | "invite"
+            | "join"
+            | "revoke-certificates" => self.grants.push(numbered),
             "set-attributes" | "set-xattr" | "remove-xattr" => self.bits += 1,
             "set-policy" => self.policies += 1,
             _ if is_admin => self.administration.push(numbered),
@@ -143,6 +154,8 @@ mod tests {
 33 client-1/1000 2 set-attributes inode=8 detail=mode 0600
 33 client-1/1000 2 set-policy inode=8 detail=write ALL
 34 client-1/1000 2 create inode=9 at=1/plan
+35 admin-1 0 destroy-keys detail=volume 0, version 2
+36 admin-1 0 fetch-keys detail=volume 0
 40 admin-1 0 add-user detail=late: enabled";
 
     #[test]
@@ -157,6 +170,7 @@ mod tests {
         assert_eq!(times(&history.refusals), [25, 26]);
         assert_eq!(times(&history.evictions), [30]);
         assert_eq!(times(&history.administration), [32]);
+        assert_eq!(times(&history.keys), [35]);
         assert_eq!((history.bits, history.policies), (1, 1));
         assert_eq!((history.refusals_omitted, history.sessions_opened), (7, 3));
         assert_eq!(history.lists, [5, 7].map(InodeId).into());

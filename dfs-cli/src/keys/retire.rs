@@ -1,5 +1,5 @@
-//! `dfs keys rotate` and `dfs shred`. The key service does the work, so it goes on if the command is
-//! interrupted.
+//! `dfs keys rotate` and `dfs shred`. The key service does the work, so it goes on if the command
+//! is interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::OsStrExt;
@@ -76,8 +76,17 @@ pub(super) async fn rotate(volume: Option<&str>, until: Until, cluster: &Cluster
         output::line("Follow it with: dfs keys list");
         retiring.clear();
     }
+    let mut code = Code::Ok;
     for (volume, versions) in retiring {
         let done = wait(&client, volume, &versions).await?;
+        if done.skipped > 0 {
+            code = Code::Degraded;
+            output::complain(&format!(
+                "volume {volume}: the keys of {} files did not open; the log of the leading key server names them. If they \
+                 are older than the key service, give every key server files.key and rotate again",
+                done.skipped
+            ));
+        }
         output::line(&format!(
             "volume {volume}: the keys of {} files are wrapped again, and version {} is destroyed",
             done.files,
@@ -85,7 +94,7 @@ pub(super) async fn rotate(volume: Option<&str>, until: Until, cluster: &Cluster
         ));
     }
     client.close().await;
-    Ok(Code::Ok)
+    Ok(code)
 }
 
 /// Waits until these versions are destroyed, and prints the progress to stderr.
@@ -203,14 +212,25 @@ async fn evidence(
         }
         tokio::time::sleep(LOOK_EVERY).await;
     };
+    let existing = super::snapshot::volume_paths(&client).await?;
     client.close().await;
+    let removed = snapshot
+        .newest()?
+        .volumes
+        .keys()
+        .filter(|id| !existing.contains_key(id));
+    let removed =
+        removed.map(|id| format!("the keys of the removed volume {id}, if the file was restored from its trash"));
     let late = snapshot.0.keys().filter(|id| !confirmed.contains(id));
     let late = late.map(|id| format!("keys-{id}, until it runs and reaches its wrapper; it destroys its copy then"));
     Ok(Evidence {
         shredded,
         destroyed,
         confirmed_by: confirmed.iter().map(|id| format!("keys-{id}")).collect(),
-        could_still_open: late.chain(remaining_ways(&snapshot).map(str::to_owned)).collect(),
+        could_still_open: late
+            .chain(removed)
+            .chain(remaining_ways(&snapshot).map(str::to_owned))
+            .collect(),
     })
 }
 

@@ -29,21 +29,28 @@ pub(super) fn run(directory: &Path, servers: &[String], data: Option<&str>) -> O
     }
     let cluster = ClusterConfig { keys, ..cluster };
     let ring = Keyring::from(&init::root_key(directory)?);
+    let table = |server: &MetaServer| format!("\n[[keys]]\nid = {}\naddress = \"{}\"\n", server.id, server.address);
+    let tables: String = cluster.keys.iter().map(table).collect();
+    // The other servers renew their certificates there.
+    for home in std::fs::read_dir(directory.join("nodes"))? {
+        let path = home?.path().join("node.toml");
+        if config::read(&path).is_ok_and(|node| node.config.keys.is_empty()) {
+            files::replace(&path, &(files::read_text(&path)? + &tables))?;
+        }
+    }
     for member in &members {
         let home = init::write_key_server(directory, &cluster, member, data)?;
         // They wrap the keys of the existing files again.
         ring.save(&home.join("credentials")).context("files.key")?;
     }
-    let table = |server: &MetaServer| format!("\n[[keys]]\nid = {}\naddress = \"{}\"\n", server.id, server.address);
-    let tables: String = cluster.keys.iter().map(table).collect();
     files::replace(&path, &(files::read_text(&path)? + &tables))?;
     output::line(&format!(
         "{} has the key servers. Next:",
         directory.join("nodes").display()
     ));
     output::line("  1. copy nodes/keys-N to each machine; there: dfs keys --config node.toml");
-    output::line("  2. add the [[keys]] from cluster.toml to that of every client, and mount again everywhere");
+    output::line("  2. add the [[keys]] from cluster.toml to the file of every server and client, and restart each");
     output::line("  3. dfs keys rotate --all --wait");
-    output::line("  4. remove files.key from the credentials of all clients");
+    output::line("  4. if that has succeeded, remove files.key from the credentials of all clients");
     Ok(Code::Ok)
 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::keys::{KeyRequest, KeyResponse, KeyServerStatus, Master, PublicKey};
+use dfs_common::wire::members::{Invitation, LoginChange, MemberRequest, Provider};
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
-use dfs_common::{ErrorCode, InodeId, KekVersion, MetaId, Result, Role, VolumeId};
+use dfs_common::{ErrorCode, InodeId, KekVersion, MetaId, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
 use dfs_crypto::{BlockCipher, Keyring, MasterKey};
 use dfs_net::GroupLeader;
 use tokio::task::JoinSet;
@@ -116,6 +117,37 @@ impl AdminClient {
             .ask_one::<KeyResponse>(server, &request, CHANGE_DEADLINE)
             .await
             .map(drop)
+    }
+
+    /// Rotates the keys of the volumes that this member has fetched, and returns those volumes.
+    pub async fn rotate_held(&self, name: NodeName) -> Result<BTreeSet<VolumeId>> {
+        match self.ask_about_members(MemberRequest::RotateHeld(name)).await? {
+            KeyResponse::Rotating(volumes) => Ok(volumes),
+            _ => Err(mismatch("key server")),
+        }
+    }
+
+    /// Returns the name of the machine that may join.
+    pub async fn invite(&self, invitation: Invitation) -> Result<NodeName> {
+        match self.ask_about_members(MemberRequest::Invite(invitation)).await? {
+            KeyResponse::Invited(name) => Ok(name),
+            _ => Err(mismatch("key server")),
+        }
+    }
+
+    pub async fn set_login(&self, user: UserId, name: PrincipalName, change: LoginChange) -> Result<()> {
+        let request = MemberRequest::SetLogin { user, name, change };
+        self.ask_about_members(request).await.map(drop)
+    }
+
+    pub async fn set_provider(&self, provider: Option<Provider>) -> Result<()> {
+        self.ask_about_members(MemberRequest::SetProvider(provider))
+            .await
+            .map(drop)
+    }
+
+    async fn ask_about_members(&self, request: MemberRequest) -> Result<KeyResponse> {
+        self.ask_key_service(&KeyRequest::Member(request)).await
     }
 
     async fn ask_key_service(&self, request: &KeyRequest) -> Result<KeyResponse> {

@@ -53,7 +53,8 @@ impl AdminClient {
                 let mut sequence = SequenceNumber(0);
                 for thing in things {
                     let mut outcome = self.restore_one((session, &mut sequence), thing, None).await?;
-                    if matches!(&outcome, Err(error) if error.code == ErrorCode::KeyMisbound) {
+                    if matches!(&outcome, Err(error) if matches!(error.code, ErrorCode::KeyMisbound | ErrorCode::NoKey))
+                    {
                         outcome = match self.rewrap(session, keys, thing).await {
                             Ok(key) => self.restore_one((session, &mut sequence), thing, Some(key)).await?,
                             Err(error) => Err(error),

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use dfs_common::wire::members::Revoked;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
-use dfs_common::{PrincipalName, Result, User, UserId};
+use dfs_common::{NodeName, PrincipalName, Result, User, UserId};
 use tokio::time::Instant;
 
 use super::{AdminClient, mismatch};
@@ -33,6 +34,20 @@ impl AdminClient {
         let what = || format!("a change of user {}", user.name);
         let request = MetaRequest::SetUser { id, user: user.clone() };
         self.have_done(&request, Duration::ZERO, &what).await
+    }
+
+    /// Revokes all certificates of this name. Their mounts have lost their access when this
+    /// returns.
+    pub async fn revoke(&self, name: NodeName) -> Result<()> {
+        let what = || format!("the revocation of {name}");
+        self.have_done(&MetaRequest::Revoke(name), Duration::ZERO, &what).await
+    }
+
+    pub async fn revoked(&self) -> Result<Revoked> {
+        match self.ask_about_users(&MetaRequest::Revoked).await? {
+            MetaResponse::Revoked(revoked) => Ok(revoked),
+            _ => Err(mismatch("metadata server")),
+        }
     }
 
     /// The access list that governs the inode at this path, and what it lets a user do.

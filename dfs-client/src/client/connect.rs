@@ -51,6 +51,7 @@ impl Client {
         let endpoint = Endpoint::bind(&options.credentials, listen)
             .await
             .map_err(Error::from)?;
+        dfs_net::keep_renewed(&endpoint, &options.config.credentials, options.config.key_addresses());
         Self::connect_by(options, cluster, ClientNetwork::new(endpoint), deadline).await
     }
 

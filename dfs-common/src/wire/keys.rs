@@ -6,9 +6,10 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::members::{MemberEvent, MemberRequest, Validity};
 use super::namespace::WrappedKey;
 use crate::error::Error;
-use crate::id::{DataId, InodeId, KekVersion, KeyRevision, MetaId, NodeName, SessionId};
+use crate::id::{CertificateIssue, DataId, InodeId, KekVersion, KeyRevision, MetaId, NodeName, SessionId};
 use crate::time::Timestamp;
 use crate::volume::VolumeId;
 
@@ -109,6 +110,8 @@ pub enum KeyRequest {
         kind: u8,
         body: Vec<u8>,
     },
+
+    Member(MemberRequest),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,6 +130,10 @@ pub enum KeyResponse {
         leader: Option<(MetaId, SocketAddr)>,
     },
     Failed(Error),
+    /// In PEM.
+    Certificate(String),
+    Invited(NodeName),
+    Rotating(BTreeSet<VolumeId>),
 }
 
 /// The KEKs of one volume.
@@ -208,6 +215,8 @@ pub struct Destruction {
     pub generation: u64,
     /// Files whose keys were wrapped again, or erased, under the leader that finished it.
     pub files: u64,
+    /// See [`Progress::skipped`].
+    pub skipped: u64,
     /// The audit trail has it, and the mounts of hosts have dropped those versions.
     pub is_announced: bool,
 }
@@ -216,6 +225,8 @@ pub struct Destruction {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     pub files: u64,
+    /// Files whose keys did not open.
+    pub skipped: u64,
     /// What it waits for, for people.
     pub waits_for: Option<String>,
 }
@@ -256,6 +267,10 @@ pub enum KeyServerRequest {
     },
     KeyOf(InodeId),
     Replace(Vec<KeyReplacement>),
+    /// The issue that a new certificate of this name needs. Refused for a disabled user.
+    Issue(NodeName),
+    /// A caller without a certificate was refused.
+    RefusedGuest(String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -271,6 +286,11 @@ pub enum KeyServerAnswer {
     },
     /// `None`: it is not a regular file.
     KeyOf(Option<KeyOfFile>),
+    /// The answer to a report.
+    Validity(Validity),
+    Issue(CertificateIssue),
+    /// The answer to a permit and to a new floor. 0: the volume has never had keys.
+    Floor(KekVersion),
 }
 
 /// Sessions below `later` must reach this revision. Later ones have never had older keys.
@@ -308,6 +328,7 @@ pub enum KeyEvent {
     Destroy(VolumeId, BTreeSet<KekVersion>),
     SetCustodians,
     Recover,
+    Member(MemberEvent),
 }
 
 /// Writes versions for people: `2, 5 to 9`.

@@ -13,9 +13,11 @@ use super::hold::{HeldDirectory, HoldRequest};
 pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, PANIC_BYTES_MAX, Panics};
 use super::keys::{KeyReport, KeyServerAnswer, KeyServerRequest};
 use super::lease::{LeaseKind, LeasedAnswer, LeasedRequest, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
+pub use super::live_sessions::LiveSessions;
+use super::members::Revoked;
 use super::namespace::{NamespaceAnswer, NamespaceChange, NamespaceRead};
 use super::trash::TrashEntry;
-use crate::access::{AccessKey, Capability, User, UserId};
+use crate::access::{Capability, User, UserId};
 use crate::chain::{MetaPlace, Rest, RoutingTable};
 use crate::conflict::{ConflictEntry, ConflictId, Divergence, Resolution, Verdict};
 use crate::errno::Scarce;
@@ -231,6 +233,9 @@ pub enum MetaRequest {
     /// Which inode points to each of these data ids, at most [`crate::units::DATA_OWNERS_MAX`].
     DataOwners(Vec<DataId>),
     Keys(KeyServerRequest),
+    /// Revokes all certificates that were issued for this name, and ends their sessions.
+    Revoke(NodeName),
+    Revoked,
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -338,6 +343,7 @@ pub enum MetaResponse {
     HealthEvents(HealthEvents),
     DataOwners(Vec<Option<InodeId>>),
     Keys(KeyServerAnswer),
+    Revoked(Revoked),
 }
 
 impl MetaResponse {
@@ -529,39 +535,8 @@ pub struct HeartbeatAnswer {
     pub full: BTreeSet<StorageId>,
     /// Set if the node does not have the present list.
     pub sessions: Option<LiveSessions>,
-}
-
-/// The sessions that may read and write. Session numbers are never reused, so a session that is
-/// below `next` and not in `live` has ended.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LiveSessions {
-    /// Sessions from this number on were opened after the list was made.
-    pub next: SessionId,
-    pub live: BTreeSet<SessionId>,
-    /// The key of users' capabilities. `None`: the cluster has no users.
-    pub access: Option<AccessKey>,
-}
-
-impl LiveSessions {
-    /// Whether this session may still be served, according to this list.
-    #[must_use]
-    pub fn admits(&self, session: SessionId) -> bool {
-        session >= self.next || self.live.contains(&session)
-    }
-
-    /// A hash that distinguishes two lists (FNV-1a, 64 bits). It does not resist deliberate
-    /// collisions; both ends trust each other.
-    #[must_use]
-    pub fn mark(&self) -> u64 {
-        let epoch = self.access.map(|access| access.epoch.0);
-        let numbers = epoch.into_iter().chain([self.next.0]);
-        numbers
-            .chain(self.live.iter().map(|session| session.0))
-            .flat_map(u64::to_le_bytes)
-            .fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-                (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-            })
-    }
+    /// The group's time, by which certificates expire.
+    pub time: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -605,8 +580,8 @@ pub struct ClusterStatus {
     pub panicked: Vec<Panicked>,
     /// Codes whose findings are muted at present.
     pub muted: Vec<Muted>,
-    /// The last report of each key server. `None`: it has been silent for some seconds. A new leader
-    /// leaves out those that it has not heard from yet.
+    /// The last report of each key server. `None`: it has been silent for some seconds. A new
+    /// leader leaves out those that it has not heard from yet.
     pub key_servers: Vec<(NodeName, Option<KeyReport>)>,
     /// For some seconds, no key server has reported that it serves.
     pub lacks_key_service: bool,

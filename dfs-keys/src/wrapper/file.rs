@@ -26,6 +26,16 @@ impl Directory {
         Ok(Kek::load(&self.0.join(label))?.open_master(wrapped)?)
     }
 
+    pub(super) fn labels(&self) -> Result<Vec<String>, Cause> {
+        let entries = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        entries
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+            .collect()
+    }
+
     /// Overwrites the file first, which helps on file systems that write in place.
     pub(super) fn destroy(&self, label: &str) -> Result<(), Cause> {
         let path = self.0.join(label);

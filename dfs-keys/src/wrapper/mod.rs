@@ -74,6 +74,16 @@ impl Wrapper {
         opened.map_err(|cause| self.failed(cause))
     }
 
+    /// The labels of all keys, also of those that others have made.
+    pub(crate) fn labels(&self) -> Result<Vec<String>, KeyError> {
+        let labels = match self {
+            Self::File(directory) => directory.labels(),
+            Self::Pkcs11(token) => token.labels(),
+            Self::OpenBao(transit) => transit.labels(),
+        };
+        labels.map_err(|cause| self.failed(cause))
+    }
+
     /// Succeeds if there is no key with this label afterwards.
     pub(crate) fn destroy(&self, label: &str) -> Result<(), KeyError> {
         let destroyed = match self {

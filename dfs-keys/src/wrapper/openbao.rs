@@ -1,25 +1,18 @@
-//! The transit engine of OpenBao, which Vault has too: <https://openbao.org/api-docs/secret/transit/>.
+//! The transit engine of OpenBao, which Vault has too:
+//! <https://openbao.org/api-docs/secret/transit/>.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dfs_common::Cause;
 use dfs_crypto::MasterKey;
 use serde::Deserialize;
-use ureq::Agent;
 use ureq::http::{Method, Request, StatusCode};
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use zeroize::Zeroizing;
 
-const DEADLINE: Duration = Duration::from_secs(3);
-const ANSWER_MAX_BYTES: u64 = 64 << 10;
-
-/// Where Debian and Red Hat keep the authorities that the system trusts.
-const SYSTEM_AUTHORITIES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+use crate::http;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Transit {
@@ -40,6 +33,8 @@ struct Answer {
 struct Data {
     ciphertext: Option<String>,
     plaintext: Option<String>,
+    /// A list of names, or the versions of one key.
+    keys: serde_json::Value,
 }
 
 impl Transit {
@@ -61,6 +56,11 @@ impl Transit {
         Ok(MasterKey::from_slice(&Zeroizing::new(STANDARD.decode(&*plain)?)).ok_or("it returns no key")?)
     }
 
+    pub(super) fn labels(&self) -> Result<Vec<String>, Cause> {
+        let listed = self.call(Method::GET, "keys?list=true", "")?;
+        Ok(listed.map_or(Ok(Vec::new()), |data| serde_json::from_value(data.keys))?)
+    }
+
     pub(super) fn destroy(&self, label: &str) -> Result<(), Cause> {
         let key = format!("keys/{label}");
         if self.call(Method::GET, &key, "")?.is_some() {
@@ -74,17 +74,10 @@ impl Transit {
     fn call(&self, method: Method, path: &str, body: &str) -> Result<Option<Data>, Cause> {
         let token = Zeroizing::new(String::from_utf8(read(&self.token_file)?)?);
         let request = Request::builder().method(method).uri(format!("{}/{path}", self.url));
-        let mut response = self
-            .agent()?
-            .run(request.header("X-Vault-Token", token.trim()).body(body)?)?;
+        let agent = http::agent(self.ca_file.as_deref().map(read).transpose()?);
+        let response = agent.run(request.header("X-Vault-Token", token.trim()).body(body)?)?;
         let status = response.status();
-        let text = Zeroizing::new(
-            response
-                .body_mut()
-                .with_config()
-                .limit(ANSWER_MAX_BYTES)
-                .read_to_vec()?,
-        );
+        let text = Zeroizing::new(http::body(response)?);
         let answer = serde_json::from_slice::<Answer>(&text).ok();
         // The answer about a missing engine has errors, and that of a proxy is not JSON.
         let is_missing = status == StatusCode::NOT_FOUND && answer.as_ref().is_some_and(|it| it.errors.is_empty());
@@ -93,34 +86,6 @@ impl Transit {
             return Err(format!("{status}: {}", answer.errors.join("; ").replace('\n', " ")).into());
         }
         Ok(answer.data)
-    }
-
-    fn agent(&self) -> Result<Agent, Cause> {
-        let system = || SYSTEM_AUTHORITIES.iter().map(Path::new).find(|file| file.exists());
-        let pem = self
-            .ca_file
-            .as_deref()
-            .or_else(system)
-            .map(read)
-            .transpose()?
-            .unwrap_or_default();
-        let authorities = parse_pem(&pem).filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        });
-        let tls = TlsConfig::builder()
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
-            .root_certs(RootCerts::from(authorities));
-        let config = Agent::config_builder()
-            .tls_config(tls.build())
-            .http_status_as_error(false);
-        // A proxy or a redirection would get the token.
-        Ok(config
-            .proxy(None)
-            .max_redirects(0)
-            .timeout_global(Some(DEADLINE))
-            .build()
-            .into())
     }
 }
 

@@ -56,6 +56,18 @@ impl Token {
         })
     }
 
+    pub(super) fn labels(&self) -> Result<Vec<String>, Cause> {
+        self.in_session(|session| {
+            let mut labels = Vec::new();
+            for key in session.find_objects(&[Attribute::Class(ObjectClass::SECRET_KEY)])? {
+                if let Some(Attribute::Label(label)) = session.get_attributes(key, &[AttributeType::Label])?.pop() {
+                    labels.push(String::from_utf8_lossy(&label).into_owned());
+                }
+            }
+            Ok(labels)
+        })
+    }
+
     pub(super) fn destroy(&self, label: &str) -> Result<(), Cause> {
         self.in_session(|session| {
             let mut keys = find(session, label)?.into_iter();

@@ -88,6 +88,14 @@ impl Denials {
         });
     }
 
+    /// A key server has refused a caller without a certificate.
+    pub(super) fn guest(&self, server: NodeName, error: &Error) {
+        self.note(Denial {
+            action: "log-in".to_owned(),
+            ..Denial::new(server, SessionId::SYSTEM, error)
+        });
+    }
+
     fn note(&self, denial: Denial) {
         let mut waiting = self.waiting.lock();
         if waiting.denials.len() >= BATCH_MAX || waiting.denials.contains(&denial) {

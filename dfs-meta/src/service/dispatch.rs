@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{ErrorCode, MetaId, NodeName, Result, RoutingVersion};
+use dfs_common::{ErrorCode, MetaId, NodeName, Result, RoutingVersion, SessionId};
 use dfs_namespace::state::Paths;
 use tracing::warn;
 
@@ -14,7 +14,7 @@ use super::ask::Ask;
 use super::authorize::authorize;
 use super::shared::{Shared, not_leader};
 use super::{audit, chains, conflicts, existing, health, namespace, servers, sessions, status, tokens};
-use super::{keys, trash, users, volumes};
+use super::{certificates, keys, trash, users, volumes};
 
 /// Longest wait for a newer routing table. Callers ask again.
 const ROUTING_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -110,10 +110,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Release(hold) => namespace::release(shared, hold, time).await,
         MetaRequest::Hold(request) => existing::hold(shared, request, time).await,
         MetaRequest::Wanted { hold, wait_ms } => shared.wanted(hold, wait(wait_ms)).await.map(MetaResponse::Wanted),
-        MetaRequest::LocksWanted { session, wait_ms } => shared
-            .locks_wanted(session, wait(wait_ms))
-            .await
-            .map(MetaResponse::LocksWanted),
+        MetaRequest::LocksWanted { session, wait_ms } => locks_wanted(shared, session, wait(wait_ms)).await,
         MetaRequest::AwaitedLock(awaited) => namespace::awaited_lock(shared, &awaited, time).await,
         MetaRequest::Recalls(question) => shared.recalls(question, time).await.map(MetaResponse::Recalls),
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
@@ -165,12 +162,18 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             by,
         } => conflicts::resolve(shared, peer, (inode, conflict), (how, by), time).await,
         MetaRequest::Keys(request) => keys::answer(shared, peer, request, time).await.map(MetaResponse::Keys),
+        MetaRequest::Revoke(name) => certificates::revoke(shared, peer, name, time).await,
+        MetaRequest::Revoked => certificates::list(shared).await,
         MetaRequest::DataOwners(data) => chains::data_owners(shared, data).await,
         MetaRequest::Trash { after, limit } => trash::list(shared, after, limit).await,
         MetaRequest::EmptyTrash(entries) => trash::empty(shared, peer, entries, time).await,
         // Every server answers these, whether it leads or not; see `answer`.
         MetaRequest::Damage | MetaRequest::Consensus { .. } => Err(ErrorCode::BadMessage.into()),
     }
+}
+
+async fn locks_wanted(shared: &Arc<Shared>, session: SessionId, wait: Duration) -> Result<MetaResponse> {
+    shared.locks_wanted(session, wait).await.map(MetaResponse::LocksWanted)
 }
 
 /// Answers when the table is newer than `known`, when `wait` is over, or when this server no longer

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::keys::{Announcement, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyServerAnswer, KeyServerRequest};
+use dfs_common::wire::members::Validity;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, NodeName, Reason, Result, SessionId, UserId, VolumeId};
@@ -50,10 +51,33 @@ pub(super) async fn answer(
     request: KeyServerRequest,
     time: Duration,
 ) -> Result<KeyServerAnswer> {
+    let floor_of = match &request {
+        KeyServerRequest::Permit { claim, .. } => Some(claim.volume),
+        KeyServerRequest::SetFloor { volume, .. } => Some(*volume),
+        _ => None,
+    };
     let command = match request {
         KeyServerRequest::Report(report) => {
             let term = shared.consensus.leadership().borrow().term;
             shared.key_reports.lock().note(term, shared.clock.now(), server, report);
+            shared.consensus.read_barrier().await?;
+            let (time, mut revoked) = (shared.clock.command_time(), shared.state.revoked()?);
+            let routing = Arc::clone(&shared.routing.borrow());
+            revoked.extend(
+                routing
+                    .moved
+                    .iter()
+                    .map(|(&id, place)| (NodeName::from(id), place.issue)),
+            );
+            let meta = routing.meta.clone();
+            return Ok(KeyServerAnswer::Validity(Validity { time, revoked, meta }));
+        }
+        KeyServerRequest::Issue(name) => {
+            shared.consensus.read_barrier().await?;
+            return shared.state.issue_of(name).map(KeyServerAnswer::Issue);
+        }
+        KeyServerRequest::RefusedGuest(detail) => {
+            shared.denials.guest(server, &Refusal::ByKeyServer(detail).into());
             return Ok(KeyServerAnswer::Done);
         }
         KeyServerRequest::Refused { asker, detail } => {
@@ -93,7 +117,9 @@ pub(super) async fn answer(
         KeyServerRequest::Replace(all) => CommandKind::Keys(KeyCommand::Replace(all)),
     };
     shared.administer(command, time).await?;
-    Ok(KeyServerAnswer::Done)
+    floor_of.map_or(Ok(KeyServerAnswer::Done), |volume| {
+        shared.state.kek_floor(volume).map(KeyServerAnswer::Floor)
+    })
 }
 
 fn record(asker: NodeName, event: KeyEvent) -> CommandKind {

@@ -370,6 +370,7 @@ impl Term {
             retire: self.leader.moves.retire(heartbeat.node),
             full: self.leader.leases.full(),
             sessions: self.leader.fence.heartbeat(heartbeat),
+            time: shared.clock.command_time(),
         }));
     }
 

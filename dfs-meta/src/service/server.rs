@@ -187,6 +187,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
     let endpoint = Endpoint::bind(&credentials, options.listen)
         .await
         .map_err(|e| StartError::Network(e.into()))?;
+    dfs_net::keep_renewed(&endpoint, &options.credentials, options.config.key_addresses());
 
     let room = Arc::new(Room::open(&options.data));
     let clocks: Arc<Mutex<Clocks>> = Arc::default();
@@ -229,6 +230,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         base.endpoint.clone(),
         Arc::new(Requests {
             pacing: options.config.pacing(),
+            gate: super::certificates::Gate::new(base.endpoint.clone()),
             shared: Arc::clone(&shared),
         }),
         stop.clone(),

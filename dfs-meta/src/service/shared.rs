@@ -11,14 +11,15 @@ use dfs_common::conflict::{ConflictEntry, ConflictId};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::health::HealthEvents;
 use dfs_common::wire::keys::{Announcement, KeyOfFile, KeyServerAnswer};
+use dfs_common::wire::members::Revoked;
 use dfs_common::wire::meta::{LiveSessions, MetaDamage, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, StatFs};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::trash::TrashEntry;
 use dfs_common::{
-    Capability, ClusterId, DataId, Error, Hold, Incarnation, InodeId, KekVersion, MetaId, NodeName, Result,
-    RoutingTable, SequenceNumber, SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User, UserId,
-    ValidName, VolumeId, VolumeInfo, codec,
+    Capability, CertificateIssue, ClusterId, DataId, Error, Hold, Incarnation, InodeId, KekVersion, MetaId, NodeName,
+    Result, RoutingTable, SequenceNumber, SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User,
+    UserId, ValidName, VolumeId, VolumeInfo, codec,
 };
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -73,12 +74,15 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn has_old_capabilities(&self, now: Timestamp) -> Result<bool>;
     fn access_changes(&self) -> u64;
     fn refused_sessions(&self, now: Timestamp) -> Result<Vec<SessionId>>;
+    fn revoked(&self) -> Result<Revoked>;
+    fn issue_of(&self, name: NodeName) -> Result<CertificateIssue>;
     fn has_users(&self) -> bool;
     fn has_tokens(&self) -> bool;
     fn volumes(&self) -> Result<Vec<VolumeInfo>>;
     fn has_no_inode_left(&self, directory: InodeId) -> Result<bool>;
     fn key_announcement(&self) -> Result<Announcement>;
     fn has_had_volume(&self, volume: VolumeId) -> bool;
+    fn kek_floor(&self, volume: VolumeId) -> Result<KekVersion>;
     fn key_of(&self, inode: InodeId) -> Result<Option<KeyOfFile>>;
     fn wrapped_by(&self, volume: VolumeId, versions: &BTreeSet<KekVersion>, after: InodeId) -> Result<KeyServerAnswer>;
     fn token(&self, id: TokenId) -> Result<Option<Token>>;
@@ -201,6 +205,14 @@ impl<S: Store> Applied for State<S> {
         Ok(Self::refused_sessions(self, now)?)
     }
 
+    fn revoked(&self) -> Result<Revoked> {
+        Ok(Self::revoked(self)?)
+    }
+
+    fn issue_of(&self, name: NodeName) -> Result<CertificateIssue> {
+        Self::issue_of(self, name)
+    }
+
     fn has_users(&self) -> bool {
         Self::has_users(self)
     }
@@ -219,6 +231,10 @@ impl<S: Store> Applied for State<S> {
 
     fn key_announcement(&self) -> Result<Announcement> {
         Ok(Self::key_announcement(self)?)
+    }
+
+    fn kek_floor(&self, volume: VolumeId) -> Result<KekVersion> {
+        Ok(Self::kek_floor(self, volume)?)
     }
 
     fn has_had_volume(&self, volume: VolumeId) -> bool {

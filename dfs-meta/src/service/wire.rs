@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::error;
 
+use super::certificates::Gate;
 use super::request_error::RequestError;
 use super::shared::{Shared, StorageCaller};
 use super::{asker, dispatch, metrics};
@@ -39,6 +40,7 @@ const CHANGE_COST: Duration = Duration::from_micros(50);
 pub(super) struct Requests {
     pub(super) shared: Arc<Shared>,
     pub(super) pacing: Pacing,
+    pub(super) gate: Gate,
 }
 
 impl Service for Requests {
@@ -94,7 +96,9 @@ impl Service for Requests {
 
     fn call(&self, request: Incoming<MetaRequest>) -> impl Future<Output = Result<Outgoing>> + Send {
         let shared = Arc::clone(&self.shared);
+        let admitted = self.gate.admit(&shared, &request.peer);
         async move {
+            admitted?;
             let peer = request.peer.name;
             let class = metrics::class(&request.request);
             let timed = class.map(|class| METADATA.begin_within(class, request.deadline));

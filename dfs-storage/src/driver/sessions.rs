@@ -34,7 +34,15 @@ impl Sessions {
                 } else {
                     (old, list)
                 };
+                let mut revoked = newer.revoked.clone();
+                for (&name, &issue) in &older.revoked {
+                    revoked
+                        .entry(name)
+                        .and_modify(|known| *known = issue.max(*known))
+                        .or_insert(issue);
+                }
                 LiveSessions {
+                    revoked,
                     access: newest_key(newer.access, older.access),
                     next: newer.next,
                     live: newer.live.into_iter().filter(|&live| older.admits(live)).collect(),
@@ -70,6 +78,7 @@ mod tests {
             next: SessionId(next),
             live: live.iter().copied().map(SessionId).collect(),
             access: None,
+            revoked: std::collections::BTreeMap::new(),
         }
     }
 

@@ -91,6 +91,13 @@ impl Transport for QuicTransport {
             let (response, _) = peer
                 .call::<_, MetaResponse>(Lane::Control, request, &[], deadline)
                 .await?;
+            // Before the node takes the lease in it.
+            if let MetaResponse::Heartbeat(answer) = &response {
+                self.endpoint.hear_time(answer.time);
+                if let Some(list) = &answer.sessions {
+                    self.endpoint.refuse(&list.revoked);
+                }
+            }
             Ok(response)
         })
     }

@@ -71,6 +71,7 @@ impl StorageServer {
         let endpoint = Endpoint::bind_as(&credentials, options.listen, incarnation)
             .await
             .map_err(Error::from)?;
+        dfs_net::keep_renewed(&endpoint, &options.credentials, options.config.key_addresses());
         let address = endpoint.local_address();
         let advertised = options.advertise.unwrap_or(address);
         let transport: Arc<dyn Transport> = Arc::new(QuicTransport::new(endpoint.clone()));

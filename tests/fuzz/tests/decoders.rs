@@ -7,6 +7,8 @@ use std::os::unix::fs::FileExt;
 use dfs_audit::export::{Header, Reader, line};
 use dfs_audit::{Actor, Checkpoint, Head, Note, Record, RecordedPlace, Segment, Signature, Trail};
 use dfs_common::config::{CipherLibrary, ClusterConfig};
+use dfs_common::wire::keys::{KeyRequest, KeyResponse};
+use dfs_common::wire::members::{GuestRequest, GuestResponse};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceChange, SetAccess, WrappedKey};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
@@ -46,6 +48,10 @@ fn greetings_and_messages() {
     encoded::<dfs_common::Error>();
     encoded::<MetaRequest>();
     encoded::<MetaResponse>();
+    encoded::<KeyRequest>();
+    encoded::<KeyResponse>();
+    encoded::<GuestRequest>();
+    encoded::<GuestResponse>();
     encoded::<StorageRequest>();
     encoded::<StorageResponse>();
 }

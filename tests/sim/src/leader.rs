@@ -72,6 +72,7 @@ impl World {
                 retire,
                 full,
                 sessions: (heartbeat.sessions != sessions.mark()).then_some(sessions),
+                time: dfs_common::Timestamp::default(),
             };
             // The process that sent the heartbeat may have ended since.
             let event = Event::Process {

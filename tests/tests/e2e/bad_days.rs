@@ -209,6 +209,9 @@ fn everything_killed_at_once_comes_back_with_every_fsynced_byte() {
             "storage-1",
             "storage-2",
             "storage-3",
+            "keys-1",
+            "keys-2",
+            "keys-3",
             "mount",
         ];
         cluster.kill_together(&names, || {});

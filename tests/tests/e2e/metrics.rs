@@ -123,7 +123,7 @@ pub(crate) fn metadata_requests(cluster: &DevCluster) -> f64 {
 fn every_process_counts_what_programs_do() {
     let cluster = DevCluster::up();
     let addresses = addresses(&cluster);
-    assert_eq!(addresses.len(), 7);
+    assert_eq!(addresses.len(), 10);
     let targets = fs::read_to_string(cluster.data.join("metrics.json")).unwrap();
     let targets: Value = serde_json::from_str(&targets).unwrap();
     for target in targets.as_array().unwrap() {

@@ -172,7 +172,7 @@ fn a_bundle_has_what_helps_and_no_secret() {
     }
     assert_eq!(
         index.lines().filter(|line| line.contains(" metrics/")).count(),
-        7,
+        10,
         "{index}"
     );
     assert!(read(&unpacked, "cluster/sessions.json").contains(cluster.mount.to_str().unwrap()));

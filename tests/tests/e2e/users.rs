@@ -225,6 +225,8 @@ impl Hostile {
                         }
                     }
                     Ok(_) => return Ok(()),
+                    Err(NetError::Refused { .. }) => {}
+                    Err(NetError::Unreachable { .. }) => worst = ErrorCode::Unreachable,
                     Err(error) => panic!("{error}"),
                 }
             }
@@ -719,6 +721,70 @@ fn a_disabled_user_is_refused_everywhere_within_a_second() {
     }
     println!("the longest revocation took {} ms", longest.as_millis());
     assert!(longest < Duration::from_secs(1), "{longest:?}");
+}
+
+#[test]
+fn tokens_sessions_and_certificates_are_revoked_within_a_second() {
+    let mut cluster = DevCluster::up_alone();
+    let shared = cluster.mount.join("shared");
+    fs::write(&shared, "x").unwrap();
+    let (inode, data) = (
+        InodeId(fs::metadata(&shared).unwrap().ino()),
+        data_of(&cluster, &shared),
+    );
+    let credentials = cluster.add_user("alice", &["--role", "admin"]);
+    let mount = cluster.mount_as(&credentials);
+    let authority = CertificateAuthority::load(&cluster.data.join("ca")).unwrap();
+    let longest = |prepare: &dyn Fn(u64) -> (Hostile, [String; 3])| {
+        let took = (2..22).map(|round| {
+            let (it, command) = prepare(round);
+            if UserId::of(it.name).is_some() {
+                it.get_capability(inode);
+            }
+            let epoch = it.epoch();
+            it.read_blocks(epoch, data, it.session).expect("it may read");
+            let begun = Instant::now();
+            let _ = cluster
+                .admin(&command.each_ref().map(String::as_str))
+                .expect_ok(&command[0]);
+            // A host could name the session of another mount.
+            let session = if command[0] == "cert" { SessionId(1) } else { it.session };
+            it.read_blocks(epoch, data, session).unwrap_err();
+            begun.elapsed()
+        });
+        took.max().unwrap()
+    };
+    let token = longest(&|_| {
+        let issue = [
+            "token",
+            "issue",
+            mount.to_str().unwrap(),
+            "--permissions",
+            "read",
+            "--for",
+            "1h",
+        ];
+        let token = dfs(issue).expect_ok("token issue").stdout.trim().to_owned();
+        let id = dfs_crypto::token::inspect(&token).unwrap().jti;
+        let (mut it, label) = (Hostile::new(&cluster, &credentials), String::new());
+        match it.meta(&MetaRequest::OpenWithToken { label, token }) {
+            Ok(MetaResponse::SessionOpened { session, .. }) => it.session = session,
+            other => panic!("{other:?}"),
+        }
+        (it, ["token".into(), "revoke".into(), id])
+    });
+    let session = longest(&|_| {
+        let it = Hostile::new(&cluster, &credentials);
+        let id = it.session.to_string();
+        (it, ["session".into(), "evict".into(), id])
+    });
+    let certificate = longest(&|round| {
+        let name = NodeName::new(Role::Client, round);
+        let it = Hostile::with(&cluster, &authority.issue(name).unwrap());
+        (it, ["cert".into(), "revoke".into(), name.to_string()])
+    });
+    println!("the longest of 20: token {token:.0?}, session {session:.0?}, certificate {certificate:.0?}");
+    assert!(token.max(session).max(certificate) < Duration::from_secs(1));
 }
 
 #[test]

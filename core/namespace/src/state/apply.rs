@@ -155,6 +155,7 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::Cluster(events) => Ok(self.change_cluster(events)),
             CommandKind::Health(health) => self.note_health(health, time),
             CommandKind::Keys(command) => self.change_keys(command),
+            CommandKind::Revoke(name) => self.revoke(*name),
             CommandKind::Denied { denials, omitted } => {
                 self.audit.record_denials(&self.rows, time, denials, *omitted)?;
                 Ok(Outcome::Done)

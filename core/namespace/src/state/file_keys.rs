@@ -12,12 +12,14 @@ use dfs_common::{InodeId, KekVersion, KeyRevision, VolumeId};
 use super::applier::Applier;
 use super::machine::State;
 use crate::command::{KeyCommand, Outcome};
+use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow};
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::volumes::kek_floor;
 
-/// Inodes that one page of a scan reads. Commits wait for it.
-const SCANNED_MAX: usize = 256;
+/// Inodes that one page of a scan reads. Clients wait for it, and for the replacement of its keys.
+const SCANNED_MAX: usize = 32;
+const _: () = assert!(SCANNED_MAX <= FILE_KEYS_MAX, "one command replaces a page's keys");
 
 impl<S: Store> Applier<'_, S> {
     pub(super) fn change_keys(&mut self, command: &KeyCommand) -> Result<Outcome, StoreError> {
@@ -32,32 +34,38 @@ impl<S: Store> Applier<'_, S> {
                 self.rows.put(keys::kek_floor(*volume), store::encode(&floor)?);
             }
             KeyCommand::Replace(replacements) => {
+                let mut outcome = Ok(());
                 for replacement in replacements.iter().take(FILE_KEYS_MAX) {
-                    self.replace_key(replacement)?;
+                    outcome = outcome.and(self.replace_key(replacement)?);
                 }
+                return Ok(Outcome::Administered(outcome));
             }
         }
         Ok(Outcome::Administered(Ok(())))
     }
 
-    /// Does nothing if the key has changed, or if the new one is below the floor. A later scan finds
-    /// the file then.
-    fn replace_key(&mut self, KeyReplacement { inode, old, new }: &KeyReplacement) -> Result<(), StoreError> {
+    /// Does nothing if the key has changed. A new key below the floor is refused, so that the old
+    /// version is not destroyed.
+    fn replace_key(
+        &mut self,
+        KeyReplacement { inode, old, new }: &KeyReplacement,
+    ) -> Result<dfs_common::Result<()>, StoreError> {
         let Some(mut row) = InodeRow::get(&self.rows, *inode)? else {
-            return Ok(());
+            return Ok(Ok(()));
         };
         let floor = kek_floor(&self.rows, row.volume)?;
         let Body::Regular { key, .. } = &mut row.body else {
-            return Ok(());
+            return Ok(Ok(()));
         };
         match new {
-            _ if key != old => return Ok(()),
-            Some(new) if new.version() < floor || new.bytes.len() != old.bytes.len() => return Ok(()),
+            _ if key != old => return Ok(Ok(())),
+            Some(new) if new.version() < floor => return Ok(Err(Refusal::KekRetired(row.volume, floor).into())),
+            Some(new) if new.bytes.len() != old.bytes.len() => return Ok(Err(Refusal::KeyTooLong.into())),
             Some(new) => key.clone_from(new),
             None => key.bytes.clear(),
         }
         self.rows.put(keys::inode(*inode), row.encode()?);
-        Ok(())
+        Ok(Ok(()))
     }
 }
 
@@ -92,6 +100,12 @@ impl<S: Store> State<S> {
         volume < self.cache.read().counters.next_volume
     }
 
+    /// 0: no key of this volume has ever been handed out.
+    pub fn kek_floor(&self, volume: VolumeId) -> Result<KekVersion, StoreError> {
+        let _cache = self.cache.read();
+        kek_floor(&self.store, volume)
+    }
+
     pub fn key_of(&self, inode: InodeId) -> Result<Option<KeyOfFile>, StoreError> {
         let _cache = self.cache.read();
         Ok(InodeRow::get(&self.store, inode)?.and_then(|row| key_of(inode, row)))
@@ -117,9 +131,6 @@ impl<S: Store> State<S> {
             };
             files.extend(key_of(inode, store::decode(&key, &value)?).filter(is_wanted));
             last = Some(inode);
-            if files.len() == FILE_KEYS_MAX {
-                break;
-            }
         }
         Ok((files, last))
     }

@@ -24,6 +24,7 @@ mod machine;
 mod people;
 mod reads;
 mod refusal;
+mod revoked;
 mod rows;
 mod sessions;
 mod shadow;

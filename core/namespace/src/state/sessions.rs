@@ -70,7 +70,16 @@ impl<S: Store> State<S> {
         })?;
         let next = cache.counters.next_session;
         let access = access_key(&self.store, &cache.counters)?;
-        Ok((version(&cache.counters), LiveSessions { next, live, access }))
+        let revoked = super::revoked::read(&self.store)?;
+        Ok((
+            version(&cache.counters),
+            LiveSessions {
+                next,
+                live,
+                access,
+                revoked,
+            },
+        ))
     }
 
     pub fn has_session(&self, session: SessionId) -> Result<bool, StoreError> {

@@ -133,7 +133,7 @@ const fn is_old(row: &SecretRow, now: Timestamp) -> bool {
     now.nanos.saturating_sub(row.since.nanos) > EPOCH_MINUTES * 60 * 1_000_000_000
 }
 
-const fn raise_epoch(counters: &mut Counters) {
+pub(super) const fn raise_epoch(counters: &mut Counters) {
     counters.access_epoch = AccessEpoch(counters.access_epoch.0 + 1);
 }
 

@@ -11,6 +11,7 @@
 //! | `m` 0x05 | the key that signs tokens |
 //! | `m` 0x06 | settings and last checkpoint of the audit trail |
 //! | `m` 0x07 | how often mounts were told to fetch their keys again |
+//! | `m` 0x08 | the names with revoked certificates |
 //! | `m` 0x10 | present findings and muted codes |
 //! | `f` number(8) | an event: a finding was raised or cleared |
 //! | `i` inode(8) | the inode |
@@ -49,6 +50,7 @@ pub const SECRET: [u8; 2] = [b'm', 4];
 pub const SIGNER: [u8; 2] = [b'm', 5];
 pub const AUDIT: [u8; 2] = [b'm', 6];
 pub const KEY_REVISION: [u8; 2] = [b'm', 7];
+pub const REVOKED: [u8; 2] = [b'm', 8];
 
 pub const HEALTH: [u8; 2] = [b'm', 0x10];
 

@@ -47,16 +47,16 @@ impl Session {
                     Ok(()) => self.change_within(None, caller, op.clone(), deadline).await,
                     Err(error) => Err(error),
                 };
-                if !matches!(&outcome, Err(error) if error.code == ErrorCode::KeyMisbound) {
-                    return outcome;
+                match &outcome {
+                    Err(error) if error.code == ErrorCode::KeyMisbound => {}
+                    Err(error) if error.code == ErrorCode::NoKey => {
+                        self.keys.doubt(self.keys.claim(self.id(), inode).volume);
+                    }
+                    _ => return outcome,
                 }
-                let before = self.keys.claim(self.id(), inode).volume;
                 let directory = self.ask(NamespaceRead::GetAttributes { inode }, deadline).await?;
                 if let NamespaceAnswer::Attributes(attributes) = directory {
                     self.keys.note_volume(&attributes);
-                    if attributes.volume == before {
-                        self.keys.doubt(before);
-                    }
                 }
             }
             self.prepare_keys(inode, deadline).await?;

@@ -122,6 +122,7 @@ mod tests {
             next: SessionId(next),
             live: live.iter().copied().map(SessionId).collect(),
             access: None,
+            revoked: std::collections::BTreeMap::new(),
         }
     }
 

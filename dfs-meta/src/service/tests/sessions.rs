@@ -42,6 +42,7 @@ async fn heartbeats_bring_the_list_of_sessions_until_it_is_known() {
         next: second.next(),
         live: live.iter().copied().collect(),
         access: None,
+        revoked: std::collections::BTreeMap::new(),
     };
     let both = Some(list(&[first, second]));
     assert_eq!(world.beat(1, 1).await.sessions, both);

@@ -149,6 +149,7 @@ impl Service for FakeMeta {
                     routing: None,
                     retire: Vec::new(),
                     full: BTreeSet::new(),
+                    time: dfs_common::Timestamp::default(),
                 })
             }
             MetaRequest::Routing { known, wait_ms } => {

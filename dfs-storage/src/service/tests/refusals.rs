@@ -82,6 +82,7 @@ async fn an_evicted_session_is_refused() {
         next: SessionId(3),
         live: [SessionId(2)].into(),
         access: None,
+        revoked: std::collections::BTreeMap::new(),
     };
     *cluster.meta.sessions.lock() = list.clone();
     // Wait until every node has reported that it knows the list.

@@ -2,8 +2,12 @@
 
 use std::fs;
 
+use dfs_common::wire::keys::KeyServerRequest;
+use dfs_common::wire::meta::MetaRequest;
+use dfs_common::{KekVersion, VolumeId};
 use dfs_tests::{DevCluster, dfs, shell};
 
+use super::member::Member;
 use super::{SERVERS, health_says, read_anew, rotate, serves, text};
 
 #[test]
@@ -91,4 +95,39 @@ fn a_cluster_without_key_servers_gets_them_and_its_shared_key_becomes_useless() 
     let mut cluster = cluster;
     let before = cluster.mount_as(&shared);
     assert!(fs::read(before.join("file")).is_err());
+}
+
+#[test]
+fn key_servers_are_restored_from_one_backup_that_is_older_than_the_metadata() {
+    let cluster = DevCluster::up();
+    let (nodes, old) = (cluster.data.join("nodes"), cluster.local().join("old"));
+    let (nodes, old) = (text(&nodes), text(&old));
+    fs::write(cluster.mount.join("file"), "content").unwrap();
+    let _ = dfs(["umount", text(&cluster.mount)]).expect_ok("umount");
+    let restart_after = |line: &str| {
+        cluster.kill_together(&SERVERS, || {});
+        shell(line);
+        for name in SERVERS {
+            cluster.start(name);
+        }
+        serves(&cluster, 0);
+    };
+    restart_after(&format!(
+        "cp -a {nodes}/{} {old}; rm -r {nodes}/keys-?/data",
+        super::leader(&cluster)
+    ));
+    let refused = read_anew(&cluster, "file").unwrap_err().stderr;
+    assert!(refused.contains("have lost the keys of volume 0"), "{refused}");
+
+    // As if versions up to 8 had been destroyed since.
+    let (volume, floor) = (VolumeId::DEFAULT, KekVersion(9));
+    let server = Member::new(&cluster, format!("{nodes}/keys-1/credentials").as_ref());
+    server
+        .meta(&MetaRequest::Keys(KeyServerRequest::SetFloor { volume, floor }))
+        .unwrap();
+    restart_after(&format!(
+        "rm -r {nodes}/keys-?/data; cp -a {old}/data {nodes}/$(grep -o 'keys-[123]' {old}/data/node.json)"
+    ));
+    assert!(rotate(&cluster, "/").contains("the keys of 1 files"));
+    assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
 }

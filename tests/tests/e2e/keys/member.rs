@@ -16,14 +16,14 @@ use tokio::time::Instant;
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
-pub struct Member {
+pub(super) struct Member {
     meta: GroupLeader,
     keys: GroupLeader,
     runtime: tokio::runtime::Runtime,
 }
 
 impl Member {
-    pub fn new(cluster: &DevCluster, credentials: &Path) -> Self {
+    pub(super) fn new(cluster: &DevCluster, credentials: &Path) -> Self {
         let config: ClusterConfig = toml::from_str(&fs::read_to_string(cluster.config()).unwrap()).unwrap();
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let credentials = Credentials::load(credentials).unwrap();
@@ -35,20 +35,20 @@ impl Member {
         }
     }
 
-    pub fn host(cluster: &DevCluster) -> Self {
+    pub(super) fn host(cluster: &DevCluster) -> Self {
         Self::new(cluster, &cluster.data.join("credentials"))
     }
 
-    pub fn meta(&self, request: &MetaRequest) -> Result<MetaResponse> {
+    pub(super) fn meta(&self, request: &MetaRequest) -> Result<MetaResponse> {
         self.runtime.block_on(self.meta.ask(request, Instant::now() + DEADLINE))
     }
 
-    pub fn keys(&self, request: &KeyRequest) -> Result<KeyResponse> {
+    pub(super) fn keys(&self, request: &KeyRequest) -> Result<KeyResponse> {
         self.runtime.block_on(self.keys.ask(request, Instant::now() + DEADLINE))
     }
 
     /// A rotation waits for the sessions of hosts, so this one is closed at once.
-    pub fn in_session<T>(&self, work: impl FnOnce(SessionId) -> T) -> T {
+    pub(super) fn in_session<T>(&self, work: impl FnOnce(SessionId) -> T) -> T {
         let label = "test".to_owned();
         let Ok(MetaResponse::SessionOpened { session, .. }) = self.meta(&MetaRequest::OpenSession { label }) else {
             panic!("no session");
@@ -59,7 +59,7 @@ impl Member {
     }
 
     /// The attributes of what is at this path on a mount, as the metadata group has them.
-    pub fn attributes(&self, path: &Path) -> Attributes {
+    pub(super) fn attributes(&self, path: &Path) -> Attributes {
         let inode = InodeId(std::os::unix::fs::MetadataExt::ino(&fs::metadata(path).unwrap()));
         let reads = vec![NamespaceRead::GetAttributes { inode }];
         match self.in_session(|session| self.meta(&MetaRequest::Read { session, reads })) {
@@ -71,7 +71,7 @@ impl Member {
         }
     }
 
-    pub fn fetch(&self, claim: KeyClaim) -> Result<Keks> {
+    pub(super) fn fetch(&self, claim: KeyClaim) -> Result<Keks> {
         let recipient = Recipient::generate().unwrap();
         let (purpose, to) = (KeyUse::Open, recipient.public_key());
         match self.keys(&KeyRequest::Fetch { claim, purpose, to })? {

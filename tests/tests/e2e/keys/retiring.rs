@@ -94,8 +94,7 @@ fn a_rotation_under_load_survives_both_leaders_and_leaves_nothing_that_the_old_v
 }
 
 #[test]
-#[ignore = "long: cargo xtask long keys"]
-#[expect(clippy::print_stdout, reason = "a measurement")]
+#[ignore = "long: cargo xtask long access"]
 fn clients_hardly_notice_the_rotation_of_20_000_files() {
     const FILES: usize = 20_000;
     let mut cluster = DevCluster::up_alone();

@@ -21,12 +21,12 @@ fn files(of: &Path, pattern: &str) -> Vec<PathBuf> {
 }
 
 fn sealed_keys(cluster: &Path) -> BTreeSet<Vec<u8>> {
-    let mut found = BTreeSet::new();
+    let (mut found, length) = (BTreeSet::new(), (SEALED_BYTES as u64).to_le_bytes());
     for path in files(cluster, "*/keys-?/data/raft/*") {
         let bytes = fs::read(path).unwrap_or_default();
-        let windows = bytes.windows(1 + SEALED_BYTES);
-        let sealed = windows.filter(|window| usize::from(window[0]) == SEALED_BYTES);
-        found.extend(sealed.map(|window| window[1..].to_vec()));
+        let windows = bytes.windows(length.len() + SEALED_BYTES);
+        let sealed = windows.filter_map(|window| window.strip_prefix(&length));
+        found.extend(sealed.map(<[u8]>::to_vec));
     }
     for path in files(cluster, "*/keys-?/data/masters/*.json") {
         let file: serde_json::Value = serde_json::from_slice(&fs::read(path).unwrap_or_default()).unwrap_or_default();
@@ -39,7 +39,7 @@ fn sealed_keys(cluster: &Path) -> BTreeSet<Vec<u8>> {
 
 /// Whether the file's key opens with the data of all these copies of a cluster, and with all
 /// credentials of `secrets`, which is one of them.
-pub fn opens(file: &Attributes, copies: &[&Path], secrets: &Path) -> bool {
+pub(super) fn opens(file: &Attributes, copies: &[&Path], secrets: &Path) -> bool {
     let sealed: BTreeSet<_> = copies.iter().flat_map(|copy| sealed_keys(copy)).collect();
     let (volume, found) = (file.volume, file.file.as_ref().unwrap());
     let wrapping = files(secrets, "*/credentials/wrapping/*");
@@ -70,7 +70,7 @@ fn open_all<K, T>(keys: &[K], sealed: &BTreeSet<Vec<u8>>, open: impl Fn(&K, &[u8
 }
 
 /// Copies the key servers and the secrets of a running cluster.
-pub fn back_up(cluster: &Path, to: &Path) {
+pub(super) fn back_up(cluster: &Path, to: &Path) {
     let (from, to) = (cluster.display(), to.display());
     shell(&format!(
         "mkdir -p {to}/nodes && cp -a {from}/root.key {from}/admin {to} && \

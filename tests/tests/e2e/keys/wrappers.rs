@@ -3,10 +3,10 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use dfs_crypto::MasterKey;
-use dfs_tests::{DevCluster, dfs, run_in, shell};
+use dfs_tests::{DevCluster, Running, dfs, run_in, shell};
 
 use super::{SERVERS, health_says, read_anew, rotate, servers, serves, status_when, text};
 
@@ -74,7 +74,7 @@ impl Hsms {
         let (id, wrapped) = (id.trim().replace(':', ""), &file["wrapped"][1]);
         let unwrap = format!(
             "set -e; echo {wrapped} | base64 -d > wrapped; {tool} --unwrap --mechanism AES-KEY-WRAP --id {id} \
-             --input-file wrapped --key-type AES:32 --extractable --application-id 77; \
+             --input-file wrapped --key-type AES: --extractable --application-id 77; \
              {tool} --read-object --type secrkey --id 77 --output-file master"
         );
         self.run(name, &unwrap);
@@ -158,17 +158,8 @@ fn any_of_three_hsms_opens_the_files_and_two_custodians_replace_all() {
     assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
 }
 
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
-#[ignore = "long: cargo xtask long keys"]
+#[ignore = "long: cargo xtask long access"]
 fn openbao_wraps_the_master_key() {
     let cluster = DevCluster::up();
     let local = cluster.local();
@@ -179,7 +170,7 @@ fn openbao_wraps_the_master_key() {
     let mut server = Command::new(bao.trim());
     server.args(["server", "-dev", "-dev-no-store-token", "-dev-root-token-id=root"]);
     server.arg(format!("-dev-listen-address={address}"));
-    let server = Running(server.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let server = Running::start(&mut server);
     let bao = format!("BAO_ADDR=http://{address} BAO_TOKEN=root {}", bao.trim());
     shell(&format!(
         "for i in $(seq 100); do {bao} secrets enable transit && exit; sleep 0.2; done; false"
@@ -187,7 +178,9 @@ fn openbao_wraps_the_master_key() {
     fs::write(cluster.mount.join("file"), "content").unwrap();
     let restart_all = || {
         cluster.kill_together(&SERVERS, || {});
-        SERVERS.into_iter().for_each(|name| cluster.start(name));
+        for name in SERVERS {
+            cluster.start(name);
+        }
     };
     for name in SERVERS {
         let wrapper = format!("kind = 'openbao'\nurl = 'http://{address}/v1/transit'\ntoken_file = 'secret'\n");

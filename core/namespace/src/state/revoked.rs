@@ -1,0 +1,62 @@
+//! Revoked certificates (decision 49).
+
+use dfs_common::wire::members::{REVOKED_MAX, Revoked};
+use dfs_common::{CertificateIssue, ErrorCode, NodeName, Reason, UserId};
+
+use super::applier::Applier;
+use super::machine::State;
+use super::people::enabled;
+use super::users::raise_epoch;
+use crate::command::Outcome;
+use crate::obstacle::OpError;
+use crate::store::{self, Rows, Store, StoreError, keys};
+
+#[derive(Debug, thiserror::Error)]
+#[error("{REVOKED_MAX} names have revoked certificates; disable the user, or make a new authority")]
+struct TooMany;
+
+impl Reason for TooMany {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::NoSpace
+    }
+}
+
+pub(super) fn read<R: Rows + ?Sized>(rows: &R) -> Result<Revoked, StoreError> {
+    Ok(store::get(rows, &keys::REVOKED)?.unwrap_or_default())
+}
+
+impl<S: Store> Applier<'_, S> {
+    pub(super) fn revoke(&mut self, name: NodeName) -> Result<Outcome, StoreError> {
+        let mut revoked = read(&self.rows)?;
+        let issue = revoked.entry(name).or_default();
+        *issue = CertificateIssue(issue.0.saturating_add(1));
+        if revoked.len() > REVOKED_MAX {
+            return Ok(Outcome::Administered(Err(TooMany.into())));
+        }
+        self.rows.put(keys::REVOKED.to_vec(), store::encode(&revoked)?);
+        // That is how servers notice the change.
+        raise_epoch(&mut self.counters);
+        Ok(Outcome::Administered(Ok(())))
+    }
+}
+
+impl<S: Store> State<S> {
+    /// It changes only together with [`Self::sessions_version`].
+    pub fn revoked(&self) -> Result<Revoked, StoreError> {
+        let _cache = self.cache.read();
+        read(&self.store)
+    }
+
+    /// The issue that a new certificate of this name needs.
+    ///
+    /// # Errors
+    /// If it is the name of a user who is disabled or does not exist.
+    pub fn issue_of(&self, name: NodeName) -> dfs_common::Result<CertificateIssue> {
+        let _cache = self.cache.read();
+        match UserId::of(name).map(|id| enabled(&self.store, id)) {
+            Some(Err(OpError::Store(error))) => Err(error.into()),
+            Some(Err(OpError::Answer(error))) => Err(error),
+            _ => Ok(read(&self.store)?.get(&name).copied().unwrap_or_default()),
+        }
+    }
+}

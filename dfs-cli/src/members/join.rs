@@ -1,0 +1,99 @@
+//! `dfs node token`, `dfs client token` and `dfs join`. The private key is made on the machine that
+//! joins, and never leaves it.
+
+use std::net::SocketAddr;
+
+use anyhow::Context;
+use dfs_common::Role;
+use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse, Invitation};
+use dfs_crypto::Credentials;
+use dfs_crypto::certificate::Applicant;
+use dfs_crypto::key::fresh_secret;
+
+use super::entrance::{Entrance, prepare};
+use crate::args::{ClientVerb, JoinArgs, JoinTokenArgs};
+use crate::failure::{Code, Failure, Outcome};
+use crate::files::CLUSTER_FILE;
+use crate::runtime::block_on;
+use crate::{config, init, output};
+
+pub(crate) fn client(ClientVerb::Token { number, admin, token }: &ClientVerb) -> Outcome {
+    let role = if *admin { Role::Admin } else { Role::Client };
+    block_on(invite((role, *number, None), token))
+}
+
+pub(crate) fn node(node: &str, token: &JoinTokenArgs) -> Outcome {
+    let member = init::parse_member(node)?;
+    block_on(invite((Role::Storage, Some(member.id), Some(member.address)), token))
+}
+
+async fn invite((role, number, address): (Role, Option<u64>, Option<SocketAddr>), token: &JoinTokenArgs) -> Outcome {
+    let loaded = config::find(&token.cluster)?;
+    let mut entrance = Entrance::of(&loaded.config)?;
+    let secret = hex::encode(fresh_secret()?);
+    let invitation = Invitation {
+        role,
+        number,
+        address,
+        hash: *blake3::hash(secret.as_bytes()).as_bytes(),
+        seconds: token.seconds,
+    };
+    let client = loaded.connect_admin().await?;
+    let name = client.invite(invitation).await.map_err(Failure::plain)?;
+    client.close().await;
+    entrance.ticket = Some((name, Confidential(secret)));
+    output::line(&entrance.to_string());
+    output::complain(&format!(
+        "one machine can join as {name} with that; there: dfs join TOKEN DIR"
+    ));
+    Ok(Code::Ok)
+}
+
+pub(crate) fn run(arguments: &JoinArgs) -> Outcome {
+    let text = match arguments.token.as_str() {
+        "-" => std::io::stdin().lines().next().transpose()?.unwrap_or_default(),
+        token => token.to_owned(),
+    };
+    let entrance = Entrance::parse(&text);
+    let Some(((name, secret), entrance)) = entrance.and_then(|it| Some((it.ticket.clone()?, it))) else {
+        return Err(Failure::usage(
+            "that is not a join token; get one with dfs node token or dfs client token",
+        ));
+    };
+    let home = &arguments.directory;
+    let directory = prepare(home)?;
+    let before = Credentials::load(&directory).ok();
+    if let Some(before) = before.filter(|before| before.name() != name) {
+        let (home, before) = (home.display(), before.name());
+        return Err(Failure::usage(format!(
+            "{home} belongs to {before}; name a new directory"
+        )));
+    }
+    let applicant = Applicant::generate()?;
+    let key = applicant.key()?;
+    let GuestResponse::Admitted(admission) = block_on(entrance.ask(&GuestRequest::Join { secret, key }))? else {
+        return Err(Failure::new("the key server has given an unexpected answer"));
+    };
+    let (credentials, cluster) = entrance.admitted(&applicant, &admission)?;
+    credentials
+        .save(&directory)
+        .context("the token is used up, but the credentials are not saved")?;
+    let name = credentials.name();
+    let (path, file) = match admission.address {
+        Some(address) => (
+            "node.toml",
+            init::node_file(&cluster, name, address, arguments.data.as_deref()),
+        ),
+        None => (CLUSTER_FILE, cluster),
+    };
+    let path = home.join(path);
+    if !path.exists() {
+        config::write(&path, &file)?;
+    }
+    let path = path.display();
+    output::line(&match name.role {
+        Role::Storage => format!("This machine is {name}. Next: dfs storage --config {path}"),
+        _ => format!("This machine is {name}. Next: dfs mount --cluster {path} MOUNTPOINT"),
+    });
+    Ok(Code::Ok)
+}

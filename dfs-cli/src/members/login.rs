@@ -1,0 +1,190 @@
+//! `dfs login`, `dfs logout`, `dfs whoami`, and how an administrator lets users log in. A log-in is
+//! a certificate that lasts twelve hours and is not renewed.
+
+use std::fs;
+use std::io::{IsTerminal, Write};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context;
+use dfs_client::members::check_expiry;
+use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse, LoginChange, MemberKey, Provider};
+use dfs_common::{PrincipalName, Role, UserId};
+use dfs_crypto::Credentials;
+use dfs_crypto::certificate::Applicant;
+use dfs_crypto::term::Renewal;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+
+use super::entrance::{Entrance, prepare};
+use crate::args::{ClusterArgs, HomeArgs, LoginArgs, LoginVerb};
+use crate::failure::{Code, Failure, Outcome};
+use crate::files::{self, CLUSTER_FILE, USER_FILE};
+use crate::moment::now;
+use crate::runtime::block_on;
+use crate::{config, output};
+
+fn home(arguments: &HomeArgs) -> PathBuf {
+    arguments.home.clone().unwrap_or_else(files::login_directory)
+}
+
+pub(crate) fn login(arguments: &LoginArgs) -> Outcome {
+    let home = home(&arguments.home);
+    let path = home.join(CLUSTER_FILE);
+    let entrance = match &arguments.address {
+        Some(text) => Entrance::parse(text)
+            .ok_or_else(|| Failure::usage("that is not the address of a cluster; dfs cert status prints it"))?,
+        None if path.exists() => Entrance::of(&config::read(&path)?.config)?,
+        None => return Err(Failure::usage("name the cluster's address; dfs cert status prints it")),
+    };
+    let directory = prepare(&home)?;
+    if Credentials::load(&directory).is_ok_and(|before| before.identity().term.renewal != Renewal::ByLogin) {
+        let home = home.display();
+        return Err(Failure::usage(format!(
+            "{home} has lasting credentials; name another --home"
+        )));
+    }
+    let applicant = Applicant::generate()?;
+    let key = applicant.key()?;
+    let answer = match arguments.user.clone() {
+        Some(user) => {
+            let passphrase = read_passphrase(&format!("Passphrase of {user}: "))?;
+            block_on(entrance.ask(&GuestRequest::LogIn { user, passphrase, key }))?
+        }
+        None => block_on(at_provider(&entrance, key))?,
+    };
+    let GuestResponse::Admitted(admission) = answer else {
+        return Err(Failure::new("the key server has given an unexpected answer"));
+    };
+    let (credentials, cluster) = entrance.admitted(&applicant, &admission)?;
+    credentials.save(&directory)?;
+    let user = admission.user.map(|user| user.to_string()).unwrap_or_default();
+    files::replace(&directory.join(USER_FILE), &user)?;
+    config::write(&path, &cluster)?;
+    let (until, path) = (output::utc(credentials.identity().term.until), path.display());
+    output::line(&format!(
+        "You are {user} until {until}. Next: dfs mount --cluster {path} MOUNTPOINT"
+    ));
+    Ok(Code::Ok)
+}
+
+/// The provider ends it when the code expires.
+async fn at_provider(entrance: &Entrance, key: MemberKey) -> Outcome<GuestResponse> {
+    let prompt = match entrance.ask(&GuestRequest::BeginAtProvider).await? {
+        GuestResponse::Prompt(prompt) => prompt,
+        other => return Ok(other),
+    };
+    let line = format!("Open {} and enter the code {}", prompt.url, prompt.user_code);
+    output::line(&line.replace(char::is_control, "?"));
+    let device_code = prompt.device_code;
+    let request = GuestRequest::LogInByProvider { device_code, key };
+    loop {
+        tokio::time::sleep(Duration::from_secs(prompt.interval_s.clamp(2, 60).into())).await;
+        match entrance.ask(&request).await? {
+            GuestResponse::Pending => {}
+            answer => return Ok(answer),
+        }
+    }
+}
+
+/// Reads one line of standard input. A terminal does not show it.
+fn read_passphrase(prompt: &str) -> Outcome<Confidential> {
+    let input = std::io::stdin();
+    let before = input.is_terminal().then(|| tcgetattr(&input)).transpose()?;
+    if let Some(mut quiet) = before.clone() {
+        quiet.local_modes = (quiet.local_modes - LocalModes::ECHO) | LocalModes::ECHONL;
+        tcsetattr(&input, OptionalActions::Flush, &quiet)?;
+        std::io::stderr().write_all(prompt.as_bytes())?;
+    }
+    let line = std::io::stdin().lines().next().transpose();
+    if let Some(before) = before {
+        tcsetattr(&input, OptionalActions::Now, &before)?;
+    }
+    let line = line.context("the passphrase cannot be read")?;
+    line.map(Confidential)
+        .ok_or_else(|| Failure::usage("standard input has no passphrase"))
+}
+
+pub(crate) fn logout(arguments: &HomeArgs) -> Outcome {
+    let directory = home(arguments).join("credentials");
+    if !Credentials::load(&directory).is_ok_and(|it| it.identity().term.renewal == Renewal::ByLogin) {
+        return Err(Failure::new(format!("{} has no log-in", directory.display())));
+    }
+    for path in ["key.pem", "cert.pem", USER_FILE].map(|name| directory.join(name)) {
+        fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
+    }
+    output::line("The credentials are removed. A mount that has them goes on until they expire: dfs umount");
+    Ok(Code::Ok)
+}
+
+pub(crate) fn whoami(cluster: &ClusterArgs) -> Outcome {
+    let loaded = config::find(cluster)?;
+    let identity = loaded.strongest_credentials()?.identity();
+    check_expiry(&identity, now()).map_err(Failure::new)?;
+    let name = identity.name;
+    let who = match (name.role, UserId::of(name)) {
+        (_, Some(_)) => match fs::read_to_string(loaded.config.credentials.join(USER_FILE)) {
+            Ok(user) => format!("{user} ({name}), a user"),
+            Err(_) => format!("{name}, a user"),
+        },
+        (Role::Admin, _) => format!("{name}, an administrator"),
+        (Role::Client, _) => format!("{name}, a host"),
+        _ => format!("{name}, a server"),
+    };
+    let until = output::utc(identity.term.until);
+    output::line(&format!("{who} of cluster {}, until {until}", identity.cluster));
+    Ok(Code::Ok)
+}
+
+pub(crate) fn set(verb: &LoginVerb) -> Outcome {
+    match verb {
+        LoginVerb::Passphrase { name, remove, cluster } => {
+            let read = || read_passphrase(&format!("New passphrase of {name}: "));
+            let passphrase = (!remove).then(read).transpose()?;
+            block_on(set_login(name, LoginChange::Passphrase(passphrase), cluster))
+        }
+        LoginVerb::Subject {
+            name, subject, cluster, ..
+        } => block_on(set_login(name, LoginChange::Subject(subject.clone()), cluster)),
+        LoginVerb::Provider {
+            issuer,
+            client_id,
+            ca,
+            cluster,
+            ..
+        } => block_on(async {
+            let authorities = ca.as_deref().map(files::read_text).transpose()?;
+            let provider = issuer.clone().map(|issuer| Provider {
+                issuer,
+                client_id: client_id.clone(),
+                authorities,
+            });
+            let client = config::find(cluster)?.connect_admin().await?;
+            client.set_provider(provider).await.map_err(Failure::plain)?;
+            client.close().await;
+            output::line(match issuer {
+                Some(_) => "The provider answers. Next, for each user: dfs user subject NAME SUBJECT",
+                None => "Nobody can log in at a provider any more.",
+            });
+            Ok(Code::Ok)
+        }),
+    }
+}
+
+async fn set_login(name: &PrincipalName, change: LoginChange, cluster: &ClusterArgs) -> Outcome {
+    let loaded = config::find(cluster)?;
+    let address = Entrance::of(&loaded.config)?;
+    let said = match change {
+        LoginChange::Passphrase(Some(_)) => format!("{name} logs in with: dfs login --user {name} {address}"),
+        LoginChange::Subject(Some(_)) => format!("{name} logs in with: dfs login {address}"),
+        _ => format!("{name} cannot log in that way any more; to end present log-ins: dfs cert revoke {name}"),
+    };
+    let client = loaded.connect_admin().await?;
+    let (id, _) = crate::names::find_user(&client, name).await?;
+    client
+        .set_login(id, name.clone(), change)
+        .await
+        .map_err(Failure::plain)?;
+    client.close().await;
+    output::line(&said);
+    Ok(Code::Ok)
+}

@@ -1,0 +1,155 @@
+//! How machines and people get certificates from the key service, and lose them (decision 49).
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::{PrincipalName, UserId};
+use crate::error::Error;
+use crate::id::{CertificateIssue, MetaId, NodeName, Role};
+use crate::time::Timestamp;
+
+/// Most names that can have revoked certificates. Every storage node gets the whole list.
+pub const REVOKED_MAX: usize = 4_096;
+
+/// For each name with revoked certificates, the lowest issue that is valid.
+pub type Revoked = BTreeMap<NodeName, CertificateIssue>;
+
+/// The Ed25519 key that a certificate is wanted for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberKey(pub [u8; 32]);
+
+/// What a key server must know of the cluster: which certificates are valid, and where the
+/// metadata servers are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Validity {
+    /// The time of the metadata group.
+    pub time: Timestamp,
+    /// With the metadata servers that were replaced.
+    pub revoked: Revoked,
+    pub meta: BTreeMap<MetaId, SocketAddr>,
+}
+
+/// A text that no log may show.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Confidential(pub String);
+
+impl fmt::Debug for Confidential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Confidential(..)")
+    }
+}
+
+/// Lets one machine join, once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    pub role: Role,
+    /// `None`: the first one that no member has had.
+    pub number: Option<u64>,
+    /// Where the others reach a storage node.
+    pub address: Option<SocketAddr>,
+    /// The BLAKE3 hash of the secret in the join token.
+    pub hash: [u8; 32],
+    pub seconds: u32,
+}
+
+/// An OpenID Connect provider that vouches for users.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Provider {
+    pub issuer: String,
+    /// The cluster's name there. It is a public client that may use the device grant.
+    pub client_id: String,
+    /// In PEM. `None`: the authorities that a key server's system trusts.
+    pub authorities: Option<String>,
+}
+
+/// Changes how a user may log in. `None` removes that way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LoginChange {
+    Passphrase(Option<Confidential>),
+    /// The claim `sub` that the provider has for the user.
+    Subject(Option<String>),
+}
+
+/// Requests to the key service about its members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MemberRequest {
+    /// A new certificate for the sender. Every server answers, also without a quorum.
+    Renew(MemberKey),
+    // Administrators.
+    Invite(Invitation),
+    SetLogin {
+        user: UserId,
+        name: PrincipalName,
+        change: LoginChange,
+    },
+    SetProvider(Option<Provider>),
+    /// Rotates the keys of all volumes that this member has fetched.
+    RotateHeld(NodeName),
+}
+
+/// What a caller without a certificate may ask of a key server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GuestRequest {
+    Join {
+        secret: Confidential,
+        key: MemberKey,
+    },
+    LogIn {
+        user: PrincipalName,
+        passphrase: Confidential,
+        key: MemberKey,
+    },
+    /// Begins a log-in at the provider (RFC 8628).
+    BeginAtProvider,
+    LogInByProvider {
+        device_code: Confidential,
+        key: MemberKey,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GuestResponse {
+    Admitted(Box<Admission>),
+    Prompt(Prompt),
+    /// The user has not finished at the provider yet.
+    Pending,
+    Failed(Error),
+}
+
+/// Everything that a new member needs besides its private key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Admission {
+    /// Both in PEM.
+    pub certificate: String,
+    pub authority: String,
+    pub meta: Vec<(MetaId, SocketAddr)>,
+    /// See [`Invitation::address`].
+    pub address: Option<SocketAddr>,
+    pub user: Option<PrincipalName>,
+}
+
+/// Where a user confirms a log-in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prompt {
+    pub url: String,
+    pub user_code: String,
+    pub device_code: Confidential,
+    /// The pause between two questions whether the user has finished.
+    pub interval_s: u32,
+}
+
+/// What the audit trail records about certificates and log-ins.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MemberEvent {
+    Renew,
+    Invite(NodeName),
+    /// Both say how, and from where.
+    Join(String),
+    LogIn(String),
+    /// Says what has changed.
+    SetLogin(String),
+}

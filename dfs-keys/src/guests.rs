@@ -1,0 +1,127 @@
+//! Callers without a certificate: machines that join, and users who log in. Nobody gets a
+//! certificate before the audit trail has a record of it.
+
+use std::net::IpAddr;
+
+use dfs_common::wire::keys::KeyServerRequest;
+use dfs_common::wire::members::{Admission, Confidential, GuestRequest, GuestResponse, MemberEvent, MemberKey};
+use dfs_common::{ErrorCode, NodeName, PrincipalName, Result, UserId};
+use dfs_crypto::term::{Renewal, Term};
+use tracing::{info, warn};
+
+use crate::attempts::Source;
+use crate::error::KeyError;
+use crate::members::at_provider;
+use crate::provider::Discovered;
+use crate::service::{KeyService, RECORD_WAIT};
+use crate::vault::Ticket;
+
+impl KeyService {
+    pub(crate) async fn answer_guest(&self, from: IpAddr, request: GuestRequest) -> GuestResponse {
+        if !self.leads() {
+            return GuestResponse::Failed(KeyError::NotLeader.into());
+        }
+        // Not recorded, or a stranger could fill the audit trail.
+        if let Err(refusal) = self.attempt(Source::address(from)) {
+            return GuestResponse::Failed(refusal.into());
+        }
+        let what = match &request {
+            GuestRequest::Join { .. } => "a join".to_owned(),
+            GuestRequest::LogIn { user, .. } => format!("a log-in as {user}"),
+            _ => "a log-in by the provider".to_owned(),
+        };
+        let error = match self.admit(from, request).await {
+            Ok(answer) => return answer,
+            Err(error) => error,
+        };
+        let detail = format!("{what} from {from}: {}", error.detail);
+        warn!("refused {detail}");
+        if matches!(error.code, ErrorCode::Unauthorized | ErrorCode::AccessDenied) {
+            let recorded = self.metadata.ask(KeyServerRequest::RefusedGuest(detail));
+            let _ = tokio::time::timeout(RECORD_WAIT, recorded).await;
+        }
+        GuestResponse::Failed(error)
+    }
+
+    async fn admit(&self, from: IpAddr, request: GuestRequest) -> Result<GuestResponse> {
+        let vault = self.current().await?;
+        let provider = || vault.provider.clone().ok_or(KeyError::NoProvider);
+        match request {
+            GuestRequest::Join { secret, key } => self.join(from, &secret, key).await,
+            GuestRequest::LogIn { user, passphrase, key } => {
+                let found = vault.by_user(&user);
+                let source = found.and_then(|(name, _)| UserId::of(name)).map(Source::User);
+                source.map_or(Ok(()), |source| self.attempt(source))?;
+                let hash = found.and_then(|(_, member)| member.passphrase).unwrap_or_default();
+                let matches = self.hashing(move || hash.matches(&passphrase.0)).await?;
+                let ((name, _), source) = found.zip(source).filter(|_| matches).ok_or(KeyError::WrongLogin)?;
+                self.attempts.lock().succeeded(source);
+                self.log_in((name, Some(user)), key, format!("by passphrase, from {from}"))
+                    .await
+            }
+            GuestRequest::BeginAtProvider => at_provider(provider()?, Discovered::begin)
+                .await
+                .map(GuestResponse::Prompt),
+            GuestRequest::LogInByProvider { device_code, key } => {
+                let subject = at_provider(provider()?, move |provider| provider.subject(&device_code.0));
+                let Some(subject) = subject.await? else {
+                    return Ok(GuestResponse::Pending);
+                };
+                let found = vault.by_subject(&subject);
+                let (name, member) = found.ok_or_else(|| KeyError::NoSubject(subject.clone()))?;
+                let how = format!("as subject {subject:?}, from {from}");
+                self.log_in((name, member.user.clone()), key, how).await
+            }
+        }
+    }
+
+    /// The same key may use the token again, because the first answer may have been lost.
+    async fn join(&self, from: IpAddr, secret: &Confidential, key: MemberKey) -> Result<GuestResponse> {
+        let hash = *blake3::hash(secret.0.as_bytes()).as_bytes();
+        let (name, Ticket { by, .. }) = self.known().ticket(hash).ok_or(KeyError::BadToken("is unknown"))?;
+        let is_disowned = self.metadata.issue(by.0).await? != by.1;
+        let (issue, now) = (self.metadata.issue(name).await?, self.now());
+        let used = self.change_member(name, |member| {
+            let why = match member.ticket.as_mut().filter(|ticket| ticket.hash == hash) {
+                None => "is unknown",
+                Some(ticket) if ticket.used_for.is_some_and(|other| other != key) => "has been used",
+                Some(ticket) if ticket.until <= now => "has expired",
+                Some(ticket) if ticket.issue != issue || is_disowned => "is revoked",
+                Some(ticket) => {
+                    ticket.used_for = Some(key);
+                    return Ok(ticket.address);
+                }
+            };
+            Err(KeyError::BadToken(why).into())
+        });
+        let address = used.await?;
+        self.record(name, MemberEvent::Join(format!("from {from}"))).await?;
+        info!(%name, %from, "a machine joins");
+        let term = Term::new(now, Term::USUAL, Renewal::Automatic);
+        let admission = self.admission(self.authority.certify((name, issue), key, term)?);
+        Ok(GuestResponse::Admitted(Box::new(Admission { address, ..admission })))
+    }
+
+    async fn log_in(
+        &self,
+        (name, user): (NodeName, Option<PrincipalName>),
+        key: MemberKey,
+        how: String,
+    ) -> Result<GuestResponse> {
+        let issue = self.metadata.issue(name).await?;
+        self.record(name, MemberEvent::LogIn(how)).await?;
+        let term = Term::new(self.now(), Term::OF_LOGIN, Renewal::ByLogin);
+        let admission = self.admission(self.authority.certify((name, issue), key, term)?);
+        Ok(GuestResponse::Admitted(Box::new(Admission { user, ..admission })))
+    }
+
+    fn admission(&self, certificate: String) -> Admission {
+        Admission {
+            certificate,
+            authority: self.authority.certificate_pem().to_owned(),
+            meta: self.metadata.0.addresses(),
+            address: None,
+            user: None,
+        }
+    }
+}

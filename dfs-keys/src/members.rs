@@ -1,0 +1,210 @@
+//! Requests of members about certificates: renewals, invitations, and how users may log in.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use dfs_common::access::FIRST_USER;
+use dfs_common::wire::keys::{KeyEvent, KeyResponse};
+use dfs_common::wire::members::{Invitation, LoginChange, MemberEvent, MemberKey, MemberRequest, Provider};
+use dfs_common::{CertificateIssue, ErrorCode, NodeName, PrincipalName, Result, Role, Timestamp, UserId};
+use dfs_crypto::PeerIdentity;
+use dfs_crypto::passphrase::PassphraseHash;
+use dfs_crypto::term::{Renewal, Term};
+use dfs_net::check_expiry;
+use tracing::info;
+
+use crate::attempts::Source;
+use crate::error::KeyError;
+use crate::provider::Discovered;
+use crate::service::{KeyService, RECORD_WAIT};
+use crate::vault::{Change, Fate, Ticket, Vault};
+
+const PASSPHRASE_CHARS: std::ops::RangeInclusive<usize> = 10..=1_024;
+const TOKEN_MAX_S: u32 = 7 * 24 * 60 * 60;
+const SUBJECT_MAX_BYTES: usize = 255;
+const CLOCKS_MAY_DIFFER: Duration = Duration::from_mins(10);
+
+impl KeyService {
+    pub(crate) async fn about_members(&self, peer: PeerIdentity, request: MemberRequest) -> Result<KeyResponse> {
+        let by = peer.name;
+        match request {
+            MemberRequest::Renew(key) => self.renew(peer, key).await.map(KeyResponse::Certificate),
+            MemberRequest::Invite(invitation) => self
+                .invite((by, peer.issue), invitation)
+                .await
+                .map(KeyResponse::Invited),
+            MemberRequest::SetLogin { user, name, change } => self.set_login(by, (user, name), change).await,
+            MemberRequest::SetProvider(provider) => self.set_provider(by, provider).await,
+            MemberRequest::RotateHeld(name) => {
+                let volumes = self.current().await?.member(name).fetched;
+                for &volume in &volumes {
+                    self.retire_all(by, volume, Fate::Rewrap).await?;
+                }
+                let forgotten = self.change_member(name, |member| {
+                    member.fetched = &member.fetched - &volumes;
+                    Ok(())
+                });
+                forgotten.await.map(|()| KeyResponse::Rotating(volumes))
+            }
+        }
+    }
+
+    /// The new certificate has the same issue, so it is revoked together with the old one. That is
+    /// why this needs neither a quorum nor the metadata group.
+    async fn renew(&self, peer: PeerIdentity, key: MemberKey) -> Result<String> {
+        let now = self.now();
+        check_expiry(&peer, now).map_err(KeyError::Invalid)?;
+        if peer.term.renewal == Renewal::ByLogin {
+            return Err(KeyError::Forbidden(peer.name, "renew a log-in; run: dfs login").into());
+        }
+        self.attempt(Source::Renewals(peer.name))?;
+        if let Ok(Err(disabled)) = tokio::time::timeout(RECORD_WAIT, self.metadata.issue(peer.name)).await
+            && disabled.code == ErrorCode::Unauthorized
+        {
+            return Err(disabled);
+        }
+        // A member takes no certificate that begins before the one that it has.
+        let from = peer.term.from.near(now, CLOCKS_MAY_DIFFER).max(now);
+        let term = Term::new(from, Term::USUAL, Renewal::Automatic);
+        let certificate = self.authority.certify((peer.name, peer.issue), key, term)?;
+        info!(peer = %peer.name, "a certificate is renewed");
+        let _ = tokio::time::timeout(RECORD_WAIT, self.record(peer.name, MemberEvent::Renew)).await;
+        Ok(certificate)
+    }
+
+    /// Replaces an earlier invitation for the same name.
+    async fn invite(&self, by: (NodeName, CertificateIssue), invitation: Invitation) -> Result<NodeName> {
+        if invitation.seconds > TOKEN_MAX_S {
+            return Err(KeyError::BadInvitation("a join token lasts at most 7d").into());
+        }
+        loop {
+            let vault = self.current().await?;
+            // The request may arrive twice.
+            if let Some((name, _)) = vault.ticket(invitation.hash) {
+                return Ok(name);
+            }
+            let name = name_for(&vault, invitation)?;
+            let mut member = vault.member(name);
+            let seconds = i64::from(invitation.seconds);
+            member.ticket = Some(Ticket {
+                hash: invitation.hash,
+                address: invitation.address,
+                issue: self.metadata.issue(name).await?,
+                until: Timestamp::from_nanos(self.now().nanos.saturating_add(seconds * 1_000_000_000)),
+                by,
+                used_for: None,
+            });
+            self.record(by.0, MemberEvent::Invite(name)).await?;
+            if self.propose(&vault.command(Change::Member(name, member))).await? {
+                return Ok(name);
+            }
+        }
+    }
+
+    async fn set_login(
+        &self,
+        by: NodeName,
+        (user, name): (UserId, PrincipalName),
+        change: LoginChange,
+    ) -> Result<KeyResponse> {
+        let id = NodeName::from(user);
+        // It would be the name of a host.
+        UserId::of(id).ok_or(KeyError::BadLogin("that is not the number of a user"))?;
+        let (mut hash, vault) = (None, self.current().await?);
+        let what = match &change {
+            LoginChange::Passphrase(None) => "has no passphrase".to_owned(),
+            LoginChange::Passphrase(Some(new)) if !PASSPHRASE_CHARS.contains(&new.0.chars().count()) => {
+                return Err(KeyError::BadLogin("a passphrase needs 10 to 1,024 characters").into());
+            }
+            LoginChange::Passphrase(Some(new)) => {
+                let new = new.clone();
+                hash = Some(self.hashing(move || PassphraseHash::new(&new.0)).await?);
+                "has a new passphrase".to_owned()
+            }
+            LoginChange::Subject(None) => "has no subject".to_owned(),
+            LoginChange::Subject(Some(subject)) => {
+                let is_taken = vault.by_subject(subject).is_some_and(|(other, _)| other != id);
+                if is_taken || !(1..=SUBJECT_MAX_BYTES).contains(&subject.len()) {
+                    return Err(KeyError::BadLogin("that subject is empty, too long, or another user's").into());
+                }
+                format!("is subject {subject:?}")
+            }
+        };
+        self.record(by, MemberEvent::SetLogin(format!("{name} {what}"))).await?;
+        let changed = self.change_member(id, |member| {
+            member.user = Some(name.clone());
+            match &change {
+                LoginChange::Passphrase(_) => member.passphrase = hash,
+                LoginChange::Subject(subject) => member.subject.clone_from(subject),
+            }
+            Ok(())
+        });
+        changed.await.map(|()| KeyResponse::Done)
+    }
+
+    async fn set_provider(&self, by: NodeName, provider: Option<Provider>) -> Result<KeyResponse> {
+        if let Some(provider) = provider.clone() {
+            at_provider(provider, |_| Ok(())).await?;
+        }
+        let what = provider.as_ref().map_or("none", |provider| &provider.issuer);
+        self.record(by, MemberEvent::SetLogin(format!("the provider is {what}")))
+            .await?;
+        let change = || Change::Provider(provider.clone());
+        while !self.propose(&self.current().await?.command(change())).await? {}
+        Ok(KeyResponse::Done)
+    }
+
+    pub(crate) async fn record(&self, by: NodeName, event: MemberEvent) -> Result<()> {
+        self.metadata.record(by, KeyEvent::Member(event)).await
+    }
+
+    /// Runs one hash of a passphrase at a time, since each takes a core and 19 MiB.
+    pub(crate) async fn hashing<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> dfs_crypto::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let turn = std::sync::Arc::clone(&self.hashing).acquire_owned().await;
+        let done = tokio::task::spawn_blocking(move || (work(), turn)).await;
+        Ok(done.map_err(|_| KeyError::Unexpected)?.0?)
+    }
+}
+
+/// Runs `work` on a thread that may block.
+pub(crate) async fn at_provider<T: Send + 'static>(
+    provider: Provider,
+    work: impl FnOnce(&Discovered) -> Result<T, dfs_common::Cause> + Send + 'static,
+) -> Result<T> {
+    let done = tokio::task::spawn_blocking(move || {
+        let outcome = Discovered::new(provider.clone()).and_then(|found| work(&found));
+        outcome.map_err(|cause| KeyError::Provider(provider.issuer, cause))
+    });
+    Ok(done.await.map_err(|_| KeyError::Unexpected)??)
+}
+
+fn name_for(
+    vault: &Vault,
+    Invitation {
+        role, number, address, ..
+    }: Invitation,
+) -> Result<NodeName, KeyError> {
+    let numbers = match (role, address) {
+        (Role::Storage, Some(_)) => 1..u64::from(u32::MAX),
+        (Role::Client | Role::Admin, None) => 1..FIRST_USER,
+        _ => {
+            return Err(KeyError::BadInvitation(
+                "only storage nodes, hosts and administrators can join",
+            ));
+        }
+    };
+    let taken: BTreeSet<_> = vault
+        .members
+        .keys()
+        .filter(|name| name.role == role)
+        .map(|name| name.number)
+        .collect();
+    // `dfs init` has made the first.
+    let free = || numbers.clone().skip(1).find(|number| !taken.contains(number));
+    let number = number.or_else(free).filter(|number| numbers.contains(number));
+    let number = number.ok_or(KeyError::BadInvitation("name a number, from 1 to 999 for a host"))?;
+    Ok(NodeName::new(role, number))
+}
