@@ -19,6 +19,10 @@ use crate::rows::HoldRow;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::is_valid;
 
+/// Most inode numbers in one reservation. If one command could take all, the last number would be
+/// given out again and again.
+const RESERVED_MAX: u64 = 1 << 32;
+
 /// The remembered answer to one change.
 type Answer = Result<NamespaceChange, Error>;
 
@@ -76,7 +80,7 @@ impl<S: Store> Applier<'_, S> {
         }
         let epoch = row.map_or(HoldEpoch(1), |row| row.epoch);
         let first = self.counters.next_inode;
-        let end = InodeId(first.0.saturating_add(count));
+        let end = InodeId(first.0.saturating_add(count.min(RESERVED_MAX)));
         self.counters.next_inode = end;
         self.rows.put(key, store::encode(&HoldRow { epoch, first, end })?);
         Ok(Ok(Reservation { first, end, epoch }))
