@@ -122,8 +122,8 @@ impl GroupLeader {
     /// Sends `request` until the leader answers. It may arrive several times.
     ///
     /// # Errors
-    /// A final one from the leader, or the refusal of this certificate by all servers. Otherwise the
-    /// most telling one before the deadline.
+    /// A final one from the leader, or the refusal of this certificate by all servers. Otherwise
+    /// the most telling one before the deadline.
     pub async fn ask<A: Redirect>(&self, request: &(impl Serialize + Sync), deadline: Instant) -> Result<A> {
         let count = self.servers.lock().len();
         let mut attempt = FIRST_ATTEMPT;
