@@ -5,6 +5,7 @@ mod audit;
 mod health;
 mod keys;
 mod reason;
+mod retirement;
 mod tokens;
 mod trash;
 mod users;
@@ -37,8 +38,8 @@ use tokio::time::Instant;
 use crate::conflicts::{self, Paths};
 use crate::meta::{Leader, LeaderSearch};
 use crate::network::{ClientNetwork, local_address};
-pub use keys::Retirement;
 use reason::Reason;
+pub use retirement::Retirement;
 
 /// The pause between two attempts to reach a node.
 const RETRY: Duration = Duration::from_millis(100);

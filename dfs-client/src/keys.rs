@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
-use crate::meta::{Leader, mismatch};
+use crate::meta::leader::Leader;
 
 /// Ciphers in the cache. Each takes about a kilobyte, so all take a few megabytes.
 const KEPT: NonZeroUsize = NonZeroUsize::new(4096).unwrap();
@@ -49,6 +49,8 @@ enum Reason {
     NotFetched(VolumeId),
     #[error("an earlier request to the key service is still unanswered; see: dfs keys status")]
     Waiting,
+    #[error("a request for keys got an unexpected answer; do all programs have the same version?")]
+    Mismatch,
 }
 
 impl dfs_common::Reason for Reason {
@@ -57,6 +59,7 @@ impl dfs_common::Reason for Reason {
             Self::Shredded(_) | Self::NoVersion(..) | Self::NotConfigured => ErrorCode::NoKey,
             Self::NotFetched(_) => ErrorCode::KeyMisbound,
             Self::Waiting => ErrorCode::Timeout,
+            Self::Mismatch => ErrorCode::BadMessage,
         }
     }
 }
@@ -302,7 +305,7 @@ impl Keys {
         let answer = Box::pin(service.ask(&KeyRequest::Fetch { claim, purpose, to }, deadline)).await;
         let answer = answer.map_err(|error| error.context(format_args!("the keys of volume {volume}")))?;
         let KeyResponse::Keks(answer) = answer else {
-            return Err(mismatch());
+            return Err(Reason::Mismatch.into());
         };
         let fetched = Fetched {
             claim,
@@ -393,10 +396,10 @@ async fn present_key(leader: &Leader, session: SessionId, inode: InodeId, deadli
         format!("the key of inode {inode}")
     });
     let MetaResponse::Read(mut answers) = leader.ask(&request, deadline, Duration::ZERO, &what).await? else {
-        return Err(mismatch());
+        return Err(Reason::Mismatch.into());
     };
     match answers.pop().transpose()? {
         Some(NamespaceAnswer::Attributes(Attributes { file: Some(file), .. })) => Ok(file.key),
-        _ => Err(mismatch()),
+        _ => Err(Reason::Mismatch.into()),
     }
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use dfs_common::wire::keys::{KeyRequest, KeyResponse, KeyServerStatus, Master, PublicKey};
 use dfs_common::wire::members::{Invitation, LoginChange, MemberRequest, Provider};
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
-use dfs_common::{ErrorCode, InodeId, KekVersion, MetaId, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
+use dfs_common::{ErrorCode, KekVersion, MetaId, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
 use dfs_crypto::{BlockCipher, Keyring, MasterKey};
 use dfs_net::GroupLeader;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::retirement::Retirement;
 use super::{AdminClient, mismatch};
 use crate::keys::Keys;
 
@@ -29,17 +30,6 @@ impl dfs_common::Reason for NoKeyService {
     fn code(&self) -> ErrorCode {
         ErrorCode::NotSupported
     }
-}
-
-/// Which versions an administrator wants destroyed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Retirement {
-    /// All of a volume, whose files stay readable.
-    Rotate(VolumeId),
-    /// That of one file, which becomes unreadable.
-    Shred(InodeId),
-    /// All of a volume, whose files become unreadable.
-    ShredVolume(VolumeId),
 }
 
 impl AdminClient {
