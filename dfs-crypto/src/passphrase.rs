@@ -16,7 +16,7 @@ pub struct PassphraseHash {
 }
 
 impl PassphraseHash {
-    /// Takes some 20 ms, as does [`Self::matches`].
+    /// Slow by design, as is [`Self::matches`]: call both on a thread that may block.
     pub fn new(passphrase: &str) -> Result<Self> {
         let mut salt = [0; 16];
         random(&mut salt)?;
