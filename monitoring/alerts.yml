@@ -188,3 +188,11 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} requests were denied within 5 minutes"
           description: "A user or a program tries what it may not do. The servers' logs say who."
+      - alert: DfsCertificateExpires
+        expr: dfs_expiring_certificates > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} certificates in use are not being renewed"
+          description: "dfs health detail names them, and dfs keys status shows whether key servers can renew."

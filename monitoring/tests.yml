@@ -165,6 +165,8 @@ tests:
         values: 90x60
       - series: dfs_metadata_term{cluster="c", node="meta-1"}
         values: 1+1x60
+      - series: dfs_expiring_certificates{cluster="c", node="meta-1"}
+        values: 1x60
       - series: dfs_recent_panics{cluster="c", node="storage-1"}
         values: 1x60
       - series: process_open_fds{job="dfs", cluster="c", node="storage-1"}
@@ -192,6 +194,8 @@ tests:
           - labels: '{alertname="DfsFewDescriptors"}'
             value: 1
           - labels: '{alertname="DfsRefusedConnections"}'
+            value: 1
+          - labels: '{alertname="DfsCertificateExpires"}'
             value: 1
           - labels: '{alertname="DfsDenials"}'
             value: 1

@@ -145,7 +145,8 @@ pub(crate) fn rule(explained: &AccessExplained) -> String {
         Reason::User => format!("the access list grants the user {granted}"),
         Reason::Roles(roles) => {
             let roles: Vec<&str> = roles.iter().map(PrincipalName::as_str).collect();
-            format!("the access list grants the role {} {granted}", roles.join(" and "))
+            let noun = if roles.len() > 1 { "roles" } else { "role" };
+            format!("the access list grants the {noun} {} {granted}", roles.join(" and "))
         }
         Reason::Everyone => format!("the access list grants everyone {granted}"),
         Reason::NoEntry => "the access list has no entry for the user".to_owned(),
@@ -180,6 +181,9 @@ fn set(path: &Path, value: &str) -> Outcome<()> {
         let why = match error {
             Errno::PERM | Errno::ACCESS => {
                 "only its owner, or a user with the permission share, may do that".to_owned()
+            }
+            Errno::INVAL if value.contains("role:") => {
+                "the list names a role that does not exist; see: dfs role list, dfs role add".to_owned()
             }
             error => error.to_string(),
         };

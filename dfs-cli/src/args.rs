@@ -4,13 +4,18 @@ mod access;
 mod audit;
 mod compliance;
 mod conflicts;
+mod dev;
 mod health;
 mod keys;
 mod members;
 mod observe;
 mod planner;
+mod principals;
 mod scrub;
 mod show;
+mod sla;
+mod traces;
+mod volumes;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,10 +23,11 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand};
 use dfs_common::{ConflictPolicy, Level, Profile, TrashTime};
 
-pub(crate) use access::{AclVerb, Limit, LimitArgs, TokenVerb, UserArgs, UserVerb, VolumeVerb};
+pub(crate) use access::{AclVerb, TokenVerb};
 pub(crate) use audit::{AuditVerb, WitnessTo};
 pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
+pub(crate) use dev::{DataArgs, DevVerb};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
 pub(crate) use keys::{CustodiansVerb, KeysVerb, ShredArgs};
 pub(crate) use members::{
@@ -29,8 +35,17 @@ pub(crate) use members::{
 };
 pub(crate) use observe::{BenchArgs, BundleArgs, DebugVerb, ProfileArgs};
 pub(crate) use planner::{GoalArgs, PlanArgs, PlanVerb, RiskArgs};
+pub(crate) use principals::{
+    GroupVerb, MapArgs, NameArgs, NameShowArgs, Named, NoMapArgs, PrincipalVerb, RoleVerb, RosterVerb, UserArgs,
+    UserVerb,
+};
 pub(crate) use scrub::{ScrubArgs, ScrubVerb};
 pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs};
+pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
+pub(crate) use traces::{
+    ConsoleArgs, Dimension, Level as LogLevel, LogsArgs, Order, TopArgs, TraceArgs, TraceVerb, WhyArgs,
+};
+pub(crate) use volumes::{LimitArgs, QuotaVerb, VolumeArgs, VolumeVerb};
 
 const EXIT_CODES: &str =
     "Exit codes: 0 done (health: ok), 1 failed (chain verify: replicas differ), 2 called wrongly, \
@@ -44,6 +59,8 @@ A cluster is found by --cluster FILE, else DFS_CLUSTER, else the last developmen
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) log: LogArgs,
+    #[command(flatten)]
+    pub(crate) tracing: TraceArgs,
     #[command(subcommand)]
     pub(crate) verb: Verb,
 }
@@ -166,6 +183,21 @@ pub(crate) enum Verb {
     /// Users of the cluster: add, list, disable them, issue their credentials
     #[command(subcommand, display_order = 28)]
     User(UserVerb),
+    /// Services: users for programs, which have lasting credentials and do not log in
+    #[command(subcommand, display_order = 28)]
+    Service(PrincipalVerb<NoMapArgs>),
+    /// Mapped hosts: machines that speak for some uids only, and whose root is squashed
+    #[command(subcommand, display_order = 28)]
+    Host(PrincipalVerb<MapArgs>),
+    /// Roles, which access lists grant permissions to
+    #[command(subcommand, display_order = 28)]
+    Role(RoleVerb),
+    /// Groups, which permission bits and quotas apply to
+    #[command(subcommand, display_order = 28)]
+    Group(GroupVerb),
+    /// Quotas of users and groups in a volume
+    #[command(subcommand, display_order = 24)]
+    Quota(QuotaVerb),
     /// Volumes: directories with limits of their own
     #[command(subcommand, display_order = 24)]
     Volume(VolumeVerb),
@@ -188,6 +220,24 @@ pub(crate) enum Verb {
     /// Conflicting versions of a file that were written independently: list, show, resolve
     #[command(subcommand, display_order = 27)]
     Conflicts(ConflictsVerb),
+    /// Explain a request that failed or was slow: its cause, the next step, and each hop
+    #[command(display_order = 22)]
+    Why(WhyArgs),
+    /// Show who works and who waits, by user, mount, directory, operation, chain or node
+    #[command(display_order = 22)]
+    Top(TopArgs),
+    /// Print the recent log lines of all servers and mounts
+    #[command(display_order = 22)]
+    Logs(LogsArgs),
+    /// Traces: list slow and failed requests, follow a command, show who calls whom
+    #[command(subcommand, display_order = 29)]
+    Trace(TraceVerb),
+    /// Measure availability, latency and throughput, and report them against objectives
+    #[command(subcommand, display_order = 29)]
+    Sla(SlaVerb),
+    /// Serve a web console with your credentials
+    #[command(display_order = 22)]
+    Console(ConsoleArgs),
     /// Show what programs ask of a mount, and how long it takes
     #[command(display_order = 29)]
     Profile(ProfileArgs),
@@ -280,6 +330,9 @@ pub(crate) enum NodeVerb {
     Drain {
         /// Name of the node, such as storage-4
         name: String,
+        /// Return when it is in no chain any more
+        #[arg(long)]
+        wait: bool,
         #[command(flatten)]
         cluster: ClusterArgs,
     },
@@ -599,65 +652,6 @@ pub(crate) struct UmountArgs {
     /// Unmount even if it is busy or its cluster is dead: abort operations in progress and detach
     #[arg(long, short)]
     pub(crate) force: bool,
-}
-
-#[derive(Clone, Debug, Args)]
-pub(crate) struct DataArgs {
-    /// The cluster's directory [default: the last one used, else $XDG_DATA_HOME/dfs/dev or
-    /// ~/.local/share/dfs/dev]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) data: Option<PathBuf>,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum DevVerb {
-    /// Start a cluster and mount it; returns when it is healthy and mounted
-    Up {
-        /// An existing empty directory
-        mount_point: PathBuf,
-        /// The cluster's directory [default: $XDG_DATA_HOME/dfs/dev or ~/.local/share/dfs/dev]
-        #[arg(long, value_name = "DIR")]
-        data: Option<PathBuf>,
-        /// Metadata servers of a new cluster [default: 3]
-        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=9), value_name = "COUNT")]
-        meta: Option<u32>,
-        /// Storage nodes of a new cluster [default: 3]
-        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=64), value_name = "COUNT")]
-        storage: Option<u32>,
-        /// Key servers of a new cluster; with 0, clients share one key [default: 3]
-        #[arg(long, value_parser = clap::value_parser!(u32).range(0..=9), value_name = "COUNT")]
-        keys: Option<u32>,
-    },
-    /// List the processes of the cluster
-    Ps {
-        #[command(flatten)]
-        data: DataArgs,
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-        output: Format,
-    },
-    /// Kill a process with kill -9: meta-1, storage-2, mount
-    Kill {
-        /// Name of the process, from `dfs dev ps`
-        name: String,
-        #[command(flatten)]
-        data: DataArgs,
-    },
-    /// Start a process again
-    Start {
-        /// Name of the process, from `dfs dev ps`
-        name: String,
-        #[command(flatten)]
-        data: DataArgs,
-    },
-    /// Unmount and stop everything; the files are kept for the next `up`
-    Down {
-        /// Unmount even if the mount is busy
-        #[arg(long, short)]
-        force: bool,
-        #[command(flatten)]
-        data: DataArgs,
-    },
 }
 
 #[cfg(test)]

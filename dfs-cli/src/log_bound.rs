@@ -13,13 +13,16 @@ use std::collections::HashMap;
 use std::fmt;
 use std::time::Instant;
 
-use dfs_tasks::trace;
+use dfs_common::wire::observe::LogLine;
+use dfs_tasks::{recent_log, trace};
 use parking_lot::Mutex;
 use tracing::callsite::Identifier;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
+
+use crate::log_line;
 
 const BURST: f64 = 30.0;
 const BURST_OF_ERRORS: f64 = 2_000.0;
@@ -75,25 +78,40 @@ pub(crate) struct Bounded<F> {
 }
 
 impl<F> Bounded<F> {
-    /// Writes the line, with the trace that it belongs to at the end.
-    fn write<S, N>(&self, context: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result
+    /// Writes the line with the trace that it belongs to, and keeps it for `dfs logs`.
+    fn write<S, N>(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+        left_out: u64,
+    ) -> fmt::Result
     where
         S: Subscriber + for<'a> LookupSpan<'a>,
         N: for<'a> FormatFields<'a> + 'static,
         F: FormatEvent<S, N>,
     {
+        let (level, json) = (*event.metadata().level(), || log_line::json(event, left_out));
+        if level <= Level::INFO {
+            let (is_grave, json) = (level <= Level::WARN, json());
+            recent_log::push(LogLine {
+                number: 0,
+                is_grave,
+                json,
+            });
+        }
+        if self.lines == Lines::JsonObjects {
+            return writeln!(writer, "{}", json());
+        }
+        if left_out > 0 {
+            writeln!(writer, "({left_out} more like the next line were left out)")?;
+        }
         let Some(trace) = trace::current() else {
             return self.format.format_event(context, writer, event);
         };
         let mut line = String::new();
         self.format.format_event(context, Writer::new(&mut line), event)?;
-        let line = line.trim_end();
-        match line.strip_suffix('}') {
-            Some(object) if self.lines == Lines::JsonObjects => {
-                writeln!(writer, "{object},\"trace\":\"{}\"}}", trace.id)
-            }
-            _ => writeln!(writer, "{line} trace={}", trace.id),
-        }
+        writeln!(writer, "{} trace={}", line.trim_end(), trace.id)
     }
 
     pub(crate) fn new(format: F, lines: Lines) -> Self {
@@ -111,9 +129,9 @@ where
     N: for<'a> FormatFields<'a> + 'static,
     F: FormatEvent<S, N>,
 {
-    fn format_event(&self, context: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+    fn format_event(&self, context: &FmtContext<'_, S, N>, writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
         if *event.metadata().level() > Level::INFO {
-            return self.write(context, writer, event);
+            return self.write(context, writer, event, 0);
         }
         let now = Instant::now();
         let site = event.metadata().callsite();
@@ -126,21 +144,7 @@ where
                 .or_insert_with(|| Allowance::new(most, now))
                 .take(now)
         };
-        let Some(left_out) = taken else {
-            return Ok(());
-        };
-        if left_out > 0 {
-            let target = event.metadata().target();
-            if self.lines == Lines::JsonObjects {
-                writeln!(
-                    writer,
-                    "{{\"left_out\":{left_out},\"like\":\"the next line\",\"target\":\"{target}\"}}"
-                )?;
-            } else {
-                writeln!(writer, "({left_out} more like the next line were left out)")?;
-            }
-        }
-        self.write(context, writer, event)
+        taken.map_or(Ok(()), |left_out| self.write(context, writer, event, left_out))
     }
 }
 
@@ -204,8 +208,7 @@ mod tests {
             let about = async { tracing::warn!(number = 1, "it is slow") };
             if json {
                 let subscriber = subscriber
-                    .json()
-                    .event_format(Bounded::new(format.json(), Lines::JsonObjects))
+                    .event_format(Bounded::new(format, Lines::JsonObjects))
                     .finish();
                 let _here = tracing::subscriber::set_default(subscriber);
                 trace::serve(trace, about).await;

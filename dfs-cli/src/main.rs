@@ -14,6 +14,7 @@ mod chain;
 mod compliance;
 mod config;
 mod conflicts;
+mod console;
 mod credentials;
 mod dev;
 mod failure;
@@ -27,20 +28,25 @@ mod lease;
 mod lock;
 mod log_bound;
 mod log_file;
+mod log_line;
 mod members;
 mod meta;
 mod metrics;
 mod moment;
+mod mount_work;
 mod mounting;
 mod names;
 mod node;
+mod observe;
 mod output;
 mod place;
 mod planner;
 mod policy;
+mod principals;
 mod process;
 mod profile;
 mod program;
+mod quota;
 mod resync;
 mod running;
 mod runtime;
@@ -48,12 +54,12 @@ mod scrape;
 mod scrub;
 mod serve;
 mod session;
+mod sla;
 mod status;
 mod swap;
 mod sync;
 mod token;
 mod trash;
-mod user;
 mod verify;
 mod volume;
 
@@ -76,26 +82,22 @@ fn main() -> std::process::ExitCode {
 fn command(cli: &Cli) -> Outcome {
     match &cli.verb {
         Verb::Dev(verb) => dev::run(verb),
-        Verb::Mount(arguments) => mounting::mount(arguments, &cli.log),
+        Verb::Mount(arguments) => mounting::mount(arguments, &cli.log, &cli.tracing),
         Verb::Umount(arguments) => mounting::umount(arguments),
         Verb::GuardMount(arguments) => guard::run(arguments),
         Verb::Init(arguments) => init::run(arguments),
         Verb::Meta(arguments) => match (&arguments.verb, &arguments.serve) {
             (Some(verb), _) => meta::run(verb),
-            (None, Some(serve)) => serve::meta(serve),
-            (None, None) => Err(Failure::usage(
-                "dfs meta needs --config FILE, or a verb: dfs meta --help",
-            )),
+            (None, Some(serve)) => serve::meta(serve, &cli.tracing),
+            (None, None) => Err(needs_config("meta")),
         },
         Verb::Keys(arguments) => match (&arguments.verb, &arguments.serve) {
             (Some(verb), _) => keys::run(verb),
-            (None, Some(serve)) => serve::keys(serve),
-            (None, None) => Err(Failure::usage(
-                "dfs keys needs --config FILE, or a verb: dfs keys --help",
-            )),
+            (None, Some(serve)) => serve::keys(serve, &cli.tracing),
+            (None, None) => Err(needs_config("keys")),
         },
         Verb::Shred(arguments) => keys::shred(arguments),
-        Verb::Storage(arguments) => serve::storage(arguments),
+        Verb::Storage(arguments) => serve::storage(arguments, &cli.tracing),
         Verb::Status(arguments) => status::show(arguments),
         Verb::Health(arguments) => health::run(arguments),
         Verb::Events(arguments) => health::events(arguments),
@@ -119,7 +121,12 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Where(arguments) => place::show(arguments),
         Verb::Verify(arguments) => verify::run(arguments),
         Verb::Policy(verb) => policy::run(verb),
-        Verb::User(verb) => user::run(verb),
+        Verb::User(verb) => principals::user(verb),
+        Verb::Service(verb) => principals::service(verb),
+        Verb::Host(verb) => principals::host(verb),
+        Verb::Role(verb) => principals::role(verb),
+        Verb::Group(verb) => principals::group(verb),
+        Verb::Quota(verb) => quota::run(verb),
         Verb::Token(verb) => token::run(verb),
         Verb::Volume(verb) => volume::run(verb),
         Verb::Acl(verb) => access::run(verb),
@@ -127,16 +134,25 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Compliance(verb) => compliance::run(verb),
         Verb::Sync(args) => sync::run(args),
         Verb::Conflicts(verb) => conflicts::run(verb),
+        Verb::Why(arguments) => observe::why(arguments),
+        Verb::Top(arguments) => observe::top(arguments),
+        Verb::Logs(arguments) => observe::logs(arguments),
+        Verb::Trace(verb) => observe::trace(verb),
+        Verb::Sla(verb) => sla::run(verb),
+        Verb::Console(arguments) => console::run(arguments),
         Verb::Profile(arguments) => profile::run(arguments),
         Verb::Bench(arguments) => bench::run(arguments),
         Verb::Debug(DebugVerb::Bundle(arguments)) => bundle::run(arguments),
-        Verb::Version => {
-            output::line(&format!(
-                "dfs {} (protocol {})",
-                env!("CARGO_PKG_VERSION"),
-                dfs_common::wire::PROTOCOL_VERSION
-            ));
-            Ok(Code::Ok)
-        }
+        Verb::Version => Ok(version()),
     }
+}
+
+fn needs_config(role: &str) -> Failure {
+    Failure::usage(format!("dfs {role} needs --config FILE, or a verb: dfs {role} --help"))
+}
+
+fn version() -> Code {
+    let (program, protocol) = (env!("CARGO_PKG_VERSION"), dfs_common::wire::PROTOCOL_VERSION);
+    output::line(&format!("dfs {program} (protocol {protocol})"));
+    Code::Ok
 }

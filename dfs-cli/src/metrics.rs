@@ -1,9 +1,23 @@
-//! Exports the metrics of this server or mount.
+//! Exports the metrics and spans of this server or mount.
 
 use std::net::SocketAddr;
 
 use dfs_common::Role;
 use dfs_metrics::{Reading, Readings};
+
+use crate::args::TraceArgs;
+
+/// Names this process in its log and its spans, and sends those to a collector if there is one.
+pub(crate) fn begin_tracing(arguments: &TraceArgs, role: &str, node: &str) {
+    crate::log_line::introduce(role, node);
+    dfs_tasks::Span::sample(arguments.trace_share);
+    // The variable may be meant for other programs, so a wrong one stops nothing.
+    if let Some(url) = arguments.otlp.as_ref().filter(|url| !url.is_empty())
+        && let Err(error) = dfs_otlp::export(url, role, node)
+    {
+        tracing::warn!(%error, %url, "spans are not sent to this OTLP collector");
+    }
+}
 
 /// Does nothing without an address. `read` adds the readings of this server or mount.
 pub(crate) fn export(role: Role, address: Option<SocketAddr>, read: impl Fn(&mut Readings) + Send + Sync + 'static) {

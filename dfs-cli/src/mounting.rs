@@ -21,7 +21,7 @@ use dfs_fuse::{
     AccessTimes, Checks, IfInUse, MountError, MountOptions, check_mount_point, resolve_mount_point, unmount,
 };
 
-use crate::args::{LogArgs, MountArgs, UmountArgs};
+use crate::args::{LogArgs, MountArgs, TraceArgs, UmountArgs};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::guard::Guard;
@@ -39,7 +39,7 @@ const CLOSE_DEADLINE: Duration = Duration::from_secs(35);
 /// How long `dfs umount` waits for the mount's process to send its last changes and to end.
 const UMOUNT_WAIT: Duration = Duration::from_secs(5);
 
-pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs) -> Outcome {
+pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) -> Outcome {
     let loaded = config::find(&arguments.cluster)?;
     let (options, levels) = mount_options(arguments, &loaded)?;
     let token = arguments.token.as_deref().map(files::read_text).transpose()?;
@@ -58,6 +58,7 @@ pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs) -> Outcome {
         if arguments.own_session {
             process::leave_session();
         }
+        metrics::begin_tracing(tracing, "mount", &label(&options));
         return serve(&loaded, &options, levels, token, metrics_at);
     }
     let mut command = foreground_command(&loaded.path, &options.mount_point)?;
@@ -76,6 +77,10 @@ pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs) -> Outcome {
     if logs.json {
         command.arg("--log-json");
     }
+    if let Some(url) = &tracing.otlp {
+        command.arg("--otlp").arg(url);
+    }
+    command.arg("--trace-share").arg(tracing.trace_share.to_string());
     let default = default_log_file(&options.mount_point);
     let log = Log::open(logs.file.as_ref().unwrap_or(&default))?;
     let mut child = log
@@ -348,7 +353,12 @@ fn serve(
         let descriptors = runtime::raise_descriptors();
         let shutdown = serve::on_signal()?;
         let client = Client::connect(mount_client(loaded, options, levels, token)?).await?;
-        let mut mounted = dfs_fuse::mount(&client, runtime.handle(), options)?;
+        let mut options = options.clone();
+        if client.mapped_host().is_some() {
+            options.checks = Checks::Both;
+            options.allow_other |= rustix::process::geteuid().is_root();
+        }
+        let mut mounted = dfs_fuse::mount(&client, runtime.handle(), &options)?;
         let guard = Guard::start(&options.mount_point).inspect_err(|_| {
             let _ = unmount(&options.mount_point, IfInUse::Detach);
         })?;
@@ -356,6 +366,7 @@ fn serve(
         protection.log();
         tracing::info!(mount_point = %options.mount_point.display(), "mounted");
         metrics::export(Role::Client, metrics_at, client.readings());
+        crate::mount_work::begin(client.clone(), label(&options), &shutdown);
         say_ready();
         tokio::select! {
             result = mounted.ended() => result?,
@@ -366,6 +377,7 @@ fn serve(
                 tracing::info!(?unmounted, "unmounted because of a signal");
             }
         }
+        shutdown.cancel();
         drop(guard);
         let closed = tokio::time::timeout(CLOSE_DEADLINE, client.close()).await;
         match closed {
@@ -375,6 +387,10 @@ fn serve(
         }
         Ok(Code::Ok)
     })
+}
+
+fn label(options: &MountOptions) -> String {
+    format!("{}:{}", host_name(), options.mount_point.display())
 }
 
 /// Ignores errors, because the starting process may be gone.

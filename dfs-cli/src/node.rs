@@ -24,7 +24,16 @@ pub(crate) fn run(verb: &NodeVerb) -> Outcome {
         NodeVerb::Add { directory, node, data } => add(directory, node, data.as_deref()),
         NodeVerb::Token { node, token } => crate::members::join::node(node, token),
         NodeVerb::Show { name, show } => block_on(show_one(storage(name)?, show)),
-        NodeVerb::Drain { name, cluster } => block_on(drain(storage(name)?, cluster)),
+        NodeVerb::Drain {
+            name,
+            wait: false,
+            cluster,
+        } => block_on(drain(storage(name)?, cluster)),
+        NodeVerb::Drain {
+            name,
+            wait: true,
+            cluster,
+        } => block_on(drain_to_the_end(storage(name)?, cluster)),
         NodeVerb::Undrain { name, cluster } => {
             let said = format!("{name} keeps its chains, and takes new ones");
             block_on(send_action(storage(name)?, NodeAction::Undrain, cluster, &said))
@@ -132,6 +141,21 @@ async fn drain(node: StorageId, cluster: &ClusterArgs) -> Outcome {
         "{name} is in {} chains, which now move to other nodes; see: dfs node show {name}. When it is in none: stop it, then dfs node remove {name}",
         chains.len()
     ));
+    Ok(Code::Ok)
+}
+
+async fn drain_to_the_end(node: StorageId, cluster: &ClusterArgs) -> Outcome {
+    let (client, name) = (status::connect(cluster).await?, storage_name(node));
+    let all = member_of(&client.status().await?, node).len();
+    client.administer(node, NodeAction::Drain).await?;
+    let progress = dfs_console::Progress::new(&format!("draining {name}"));
+    while let left @ 1.. = member_of(&client.status().await?, node).len() {
+        progress.show(all.saturating_sub(left) as u64, all as u64);
+        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    }
+    drop(progress);
+    client.close().await;
+    output::line(&format!("{name} is in no chain: stop it, then dfs node remove {name}"));
     Ok(Code::Ok)
 }
 

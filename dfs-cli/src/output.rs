@@ -36,6 +36,27 @@ pub(crate) fn print<T: Serialize>(format: Format, value: &T, table: impl FnOnce(
     Ok(Code::Ok)
 }
 
+/// Prints a line for each name and its value.
+pub(crate) fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, String)>) {
+    for (name, value) in fields {
+        line(&format!("{:<13}{value}", name.to_lowercase()));
+    }
+}
+
+/// Text from another machine, without the control sequences that a terminal would obey.
+pub(crate) fn harmless(text: &str) -> String {
+    text.replace(char::is_control, "?")
+}
+
+/// A list as one cell of a table.
+pub(crate) fn or_dash(items: &[String]) -> String {
+    if items.is_empty() {
+        "-".to_owned()
+    } else {
+        items.join(",")
+    }
+}
+
 /// The state, coloured if stdout is a terminal.
 pub(crate) fn coloured(state: &str) -> String {
     if !std::io::stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some() {

@@ -69,6 +69,7 @@ fn start_log(cli: &Cli) -> Outcome<()> {
     // A command prints its error as one line itself. Details appear only on request.
     let default = match cli.verb {
         Verb::Meta(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
+        Verb::Keys(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
         Verb::Storage(_) => SERVER_LOG,
         Verb::Mount(ref mount) if mount.foreground => MOUNT_LOG,
         _ => "off",
@@ -92,15 +93,8 @@ fn start_log(cli: &Cli) -> Outcome<()> {
         .with_env_filter(filter)
         .with_writer(writer)
         .with_ansi(is_terminal);
-    let set = if log.json {
-        let format = tracing_subscriber::fmt::format().json();
-        builder
-            .json()
-            .event_format(Bounded::new(format, Lines::JsonObjects))
-            .try_init()
-    } else {
-        let format = tracing_subscriber::fmt::format().with_ansi(is_terminal);
-        builder.event_format(Bounded::new(format, Lines::Text)).try_init()
-    };
+    let lines = if log.json { Lines::JsonObjects } else { Lines::Text };
+    let format = tracing_subscriber::fmt::format().with_ansi(is_terminal);
+    let set = builder.event_format(Bounded::new(format, lines)).try_init();
     set.map_err(|error| Failure::new(format!("cannot set up logging: {error}")))
 }

@@ -171,8 +171,10 @@ async fn start(of: &ScrubArgs, until: Until) -> Outcome {
     let client = status::connect(&of.show.cluster).await?;
     let nodes = nodes(&client, of).await?;
     let mut views = ask(&client, &nodes, Request::Start).await;
-    let mut time_left = MEND_WITHIN;
+    let (mut time_left, progress) = (MEND_WITHIN, dfs_console::Progress::new("checking"));
     loop {
+        let sum = |part: fn(&NodeView) -> u64| views.iter().map(part).sum();
+        progress.show(sum(|view| view.checked_bytes), sum(|view| view.total_bytes));
         let running = views.iter().any(|view| view.running);
         let mending = views.iter().any(|view| view.open > view.lost);
         if until == Until::Started || (!running && (!mending || time_left.is_zero())) {
@@ -184,6 +186,7 @@ async fn start(of: &ScrubArgs, until: Until) -> Outcome {
         tokio::time::sleep(LOOK).await;
         views = ask(&client, &nodes, Request::Report).await;
     }
+    drop(progress);
     client.close().await;
     output::print(of.show.output, &views, || print_status(&views))?;
     Ok(code(&views))

@@ -18,14 +18,14 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::again::CONDEMNED;
-use crate::args::ServeArgs;
+use crate::args::{ServeArgs, TraceArgs};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::{again, files, lateness, metrics, process, runtime, swap};
 
-pub(crate) fn meta(arguments: &ServeArgs) -> Outcome {
+pub(crate) fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let protection = swap::protect();
-    let loaded = prepare(arguments, Role::Meta)?;
+    let loaded = prepare(arguments, tracing, Role::Meta)?;
     let node = config::node_of(&loaded)?;
     files::make_private_directory(&node.data)?;
     let options = MetaOptions {
@@ -81,9 +81,9 @@ pub(crate) fn meta(arguments: &ServeArgs) -> Outcome {
     }
 }
 
-pub(crate) fn keys(arguments: &ServeArgs) -> Outcome {
+pub(crate) fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let protection = swap::protect();
-    let loaded = prepare(arguments, Role::Keys)?;
+    let loaded = prepare(arguments, tracing, Role::Keys)?;
     let node = config::node_of(&loaded)?;
     files::make_private_directory(&node.data)?;
     let ended = runtime::block_on(async {
@@ -109,8 +109,8 @@ pub(crate) fn keys(arguments: &ServeArgs) -> Outcome {
     }
 }
 
-pub(crate) fn storage(arguments: &ServeArgs) -> Outcome {
-    let loaded = prepare(arguments, Role::Storage)?;
+pub(crate) fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
+    let loaded = prepare(arguments, tracing, Role::Storage)?;
     let node = config::node_of(&loaded)?;
     files::make_private_directory(&node.data)?;
     let options = StorageOptions {
@@ -276,7 +276,7 @@ fn takes_writes(data: &Path) -> std::io::Result<()> {
 }
 
 /// Checks everything that can be wrong before anything is opened.
-fn prepare(arguments: &ServeArgs, role: Role) -> Outcome<Loaded> {
+fn prepare(arguments: &ServeArgs, tracing: &TraceArgs, role: Role) -> Outcome<Loaded> {
     let loaded = config::read(&arguments.config)?;
     let node = config::node_of(&loaded)?;
     let name = node.node_name()?;
@@ -292,6 +292,7 @@ fn prepare(arguments: &ServeArgs, role: Role) -> Outcome<Loaded> {
         process::leave_session();
     }
     again::after_panics();
+    metrics::begin_tracing(tracing, &role.to_string(), &name.to_string());
     Ok(loaded)
 }
 

@@ -381,6 +381,7 @@ pub(crate) mod tests {
             muted: Vec::new(),
             key_servers: Vec::new(),
             lacks_key_service: false,
+            expiring: Vec::new(),
         }
     }
 

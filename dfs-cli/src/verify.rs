@@ -83,8 +83,9 @@ async fn verify(loaded: &Loaded, mount: &MountEntry, files: &[PathBuf]) -> Outco
     let ring = ring.with_context(|| format!("keys in {}", loaded.config.credentials.display()))?;
     let client = loaded.connect_admin().await?;
     let keys = client.keys(ring);
-    let mut views = Vec::new();
+    let (mut views, progress) = (Vec::new(), dfs_console::Progress::new("verifying"));
     for path in files {
+        progress.show(views.len() as u64, files.len() as u64);
         views.push(one(&client, &keys, mount, path).await?);
     }
     client.close().await;

@@ -1,14 +1,18 @@
 //! `dfs volume`: directories with limits of their own.
 
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use dfs_common::{InodeId, VolumeInfo, VolumeLimits};
+use dfs_client::AdminClient;
+use dfs_common::wire::namespace::Attributes;
+use dfs_common::{InodeId, VolumeChange, VolumeInfo};
 use serde::Serialize;
 
-use crate::args::{ClusterArgs, Limit, LimitArgs, VolumeVerb};
+use crate::args::{ClusterArgs, Named, VolumeArgs, VolumeVerb, WhereArgs};
 use crate::config;
 use crate::failure::{Code, Failure, Outcome};
+use crate::names::{find_user, user_name};
 use crate::output::{self, Table};
 use crate::place::{cluster_of, on_a_mount};
 use crate::runtime::block_on;
@@ -22,20 +26,69 @@ struct View {
     limit_bytes: Option<u64>,
     used_inodes: u64,
     limit_inodes: Option<u64>,
+    records_opens: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Detail {
+    #[serde(flatten)]
+    view: View,
+    /// The name of the user, or else the uid.
+    owner: String,
+    /// Of new files in its directory.
+    read_level: String,
+    write_level: String,
 }
 
 pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
     match verb {
-        VolumeVerb::Create { path, limits, cluster } => {
-            match std::fs::create_dir(path) {
-                Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
-                    return Err(Failure::new(format!("{}: {error}", path.display())));
+        VolumeVerb::Create(arguments) => {
+            let path = &arguments.path;
+            let is_new = match std::fs::create_dir(path) {
+                Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => return Err(failed(path, &error)),
+                made => made.is_ok(),
+            };
+            block_on(set(arguments, IfPlain::Convert)).inspect_err(|_| {
+                if is_new {
+                    let _ = std::fs::remove_dir(path);
                 }
-                _ => {}
-            }
-            set(path, *limits, cluster)
+            })
         }
-        VolumeVerb::Set { path, limits, cluster } => set(path, *limits, cluster),
+        VolumeVerb::Set(arguments) => block_on(set(arguments, IfPlain::Refuse)),
+        VolumeVerb::Show(arguments) => block_on(show(arguments)),
+        VolumeVerb::Remove {
+            path,
+            with_files,
+            cluster,
+        } => {
+            let (volume, found) = block_on(async {
+                let (client, volume, found) = containing(path, cluster).await?;
+                client.close().await;
+                Outcome::Ok((volume, found))
+            })?;
+            if found.inode != volume.root {
+                return Err(Failure::usage(format!(
+                    "{} is in the volume {}, but is not its directory",
+                    path.display(),
+                    volume.path
+                )));
+            }
+            let (path, _) = on_a_mount(path)?;
+            match if *with_files {
+                std::fs::remove_dir_all(&path)
+            } else {
+                std::fs::remove_dir(&path)
+            } {
+                Ok(()) => Ok(Code::Ok),
+                Err(error) if error.kind() == std::io::ErrorKind::DirectoryNotEmpty && !with_files => {
+                    Err(Failure::new(format!(
+                        "{} is not empty; to remove its files too: --with-files. To destroy their keys first: dfs shred --volume",
+                        path.display()
+                    )))
+                }
+                Err(error) => Err(failed(&path, &error)),
+            }
+        }
         VolumeVerb::List(show) => {
             let volumes = block_on(async {
                 let client = config::find(&show.cluster)?.connect_admin().await?;
@@ -49,29 +102,119 @@ pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
     }
 }
 
-/// Sets the limits that the arguments name. The others stay as they are.
-fn set(path: &Path, limits: LimitArgs, cluster: &ClusterArgs) -> Outcome {
+fn failed(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(format!("{}: {error}", path.display()))
+}
+
+/// A connection to the cluster of a path on a mount, the path's volume, and its attributes.
+pub(crate) async fn containing(path: &Path, cluster: &ClusterArgs) -> Outcome<(AdminClient, VolumeInfo, Attributes)> {
     let (path, entry) = on_a_mount(path)?;
-    let found = std::fs::metadata(&path).map_err(|error| Failure::new(format!("{}: {error}", path.display())))?;
-    let directory = InodeId(found.ino());
-    let loaded = cluster_of(cluster, &entry)?;
-    block_on(async {
-        let client = loaded.connect_admin().await?;
-        let known = client
-            .volumes()
-            .await?
-            .into_iter()
-            .find(|volume| volume.root == directory);
-        let before = known.map(|volume| volume.limits).unwrap_or_default();
-        let new = |new: Option<Limit>, before| new.map_or(before, |limit| limit.0);
-        let limits = VolumeLimits {
-            bytes: new(limits.bytes, before.bytes),
-            inodes: new(limits.inodes, before.inodes),
-        };
-        client.set_volume(directory, limits).await?;
-        client.close().await;
-        Ok(Code::Ok)
+    let client = cluster_of(cluster, &entry)?.connect_admin().await?;
+    let found = client
+        .resolve(entry.within(&path).unwrap_or_default().as_os_str().as_bytes())
+        .await?;
+    let volume = client
+        .volumes()
+        .await?
+        .into_iter()
+        .find(|volume| volume.id == found.volume);
+    let volume =
+        volume.ok_or_else(|| Failure::usage(format!("{} is in no volume; see: dfs volume list", path.display())))?;
+    Ok((client, volume, found))
+}
+
+/// What happens to a directory that is not a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum IfPlain {
+    Convert,
+    Refuse,
+}
+
+/// Changes what the arguments name. The rest stays as it is.
+async fn set(arguments: &VolumeArgs, if_plain: IfPlain) -> Outcome {
+    let (path, entry) = on_a_mount(&arguments.path)?;
+    let directory = InodeId(std::fs::metadata(&path).map_err(|error| failed(&path, &error))?.ino());
+    let client = cluster_of(&arguments.cluster, &entry)?.connect_admin().await?;
+    let known = client
+        .volumes()
+        .await?
+        .into_iter()
+        .find(|volume| volume.root == directory);
+    if known.is_none() && if_plain == IfPlain::Refuse {
+        return Err(Failure::usage(format!(
+            "{} is not the directory of a volume; see: dfs volume list",
+            path.display()
+        )));
+    }
+    let owner = match &arguments.owner {
+        Some(Named::Name(name)) => {
+            let user = find_user(&client.principals().await?, name)?.user.clone();
+            Some((user.uid, Some(user.gid)))
+        }
+        Some(Named::Number(uid)) => Some((*uid, None)),
+        None => None,
+    };
+    let limits = arguments
+        .limits
+        .applied_to(known.as_ref().map(|volume| volume.limits).unwrap_or_default());
+    let limits = (known.is_none() || !arguments.limits.is_empty()).then_some(VolumeChange::Limits(limits));
+    for change in limits
+        .into_iter()
+        .chain(arguments.record_opens.map(VolumeChange::RecordOpens))
+    {
+        client.set_volume(directory, change).await?;
+    }
+    client.close().await;
+    if let Some((uid, gid)) = owner {
+        std::os::unix::fs::chown(&path, Some(uid), gid).map_err(|error| failed(&path, &error))?;
+    }
+    Ok(Code::Ok)
+}
+
+async fn show(WhereArgs { path, show }: &WhereArgs) -> Outcome {
+    let (client, volume, _) = containing(path, &show.cluster).await?;
+    let (known, root) = (
+        client.principals().await?,
+        client.resolve(volume.path.as_bytes()).await?,
+    );
+    client.close().await;
+    let detail = Detail {
+        view: view(volume),
+        owner: user_name(&known, root.uid).unwrap_or_else(|| root.uid.to_string()),
+        read_level: root.policy.read.to_string(),
+        write_level: root.policy.write.to_string(),
+    };
+    output::print(show.output, &detail, || {
+        let it = &detail.view;
+        let [used, limit, inodes, most] =
+            usage_cells((it.used_bytes, it.limit_bytes), (it.used_inodes, it.limit_inodes));
+        output::fields([
+            ("path", it.path.clone()),
+            ("number", it.id.to_string()),
+            ("owner", detail.owner.clone()),
+            ("bytes", format!("{used}, limit {limit}")),
+            ("inodes", format!("{inodes}, limit {most}")),
+            (
+                "levels",
+                format!("read {}, write {}", detail.read_level, detail.write_level),
+            ),
+            (
+                "opens",
+                if it.records_opens { "recorded" } else { "not recorded" }.to_owned(),
+            ),
+        ]);
     })
+}
+
+/// The cells for what is used and its limit: of bytes, then of inodes.
+pub(crate) fn usage_cells(bytes: (u64, Option<u64>), inodes: (u64, Option<u64>)) -> [String; 4] {
+    let none = || "none".to_owned();
+    [
+        output::bytes(bytes.0),
+        bytes.1.map_or_else(none, output::bytes),
+        inodes.0.to_string(),
+        inodes.1.map_or_else(none, |count| count.to_string()),
+    ]
 }
 
 fn view(info: VolumeInfo) -> View {
@@ -82,6 +225,7 @@ fn view(info: VolumeInfo) -> View {
         limit_bytes: info.limits.bytes,
         used_inodes: info.usage.inodes,
         limit_inodes: info.limits.inodes,
+        records_opens: info.records_opens,
     }
 }
 
@@ -92,14 +236,11 @@ fn print(views: &[View]) {
     }
     let mut table = Table::new(&["PATH", "USED", "LIMIT", "INODES", "LIMIT"]);
     for view in views {
-        table.row([
-            view.path.clone(),
-            output::bytes(view.used_bytes),
-            view.limit_bytes.map_or_else(|| "none".to_owned(), output::bytes),
-            view.used_inodes.to_string(),
-            view.limit_inodes
-                .map_or_else(|| "none".to_owned(), |count| count.to_string()),
-        ]);
+        let cells = usage_cells(
+            (view.used_bytes, view.limit_bytes),
+            (view.used_inodes, view.limit_inodes),
+        );
+        table.row([view.path.clone()].into_iter().chain(cells));
     }
     table.print();
 }

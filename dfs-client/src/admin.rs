@@ -4,6 +4,7 @@
 mod audit;
 mod health;
 mod keys;
+mod observe;
 mod reason;
 mod retirement;
 mod tokens;

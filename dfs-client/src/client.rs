@@ -89,6 +89,22 @@ impl Client {
         self.mount().session.root()
     }
 
+    /// The ids that this client speaks for, if it is a mapped host. Callers and owners that it is
+    /// given must be translated into those of the cluster.
+    #[must_use]
+    pub fn mapped_host(&self) -> Option<dfs_common::MappedHost> {
+        self.mount().session.host()
+    }
+
+    /// Tells the leader what this mount has done, for `dfs top` and others.
+    pub async fn report_work(
+        &self,
+        report: dfs_common::wire::observe::MountReport,
+        deadline: tokio::time::Instant,
+    ) -> Result<()> {
+        self.mount().session.report_work(report, deadline).await
+    }
+
     pub(crate) fn mount(&self) -> &Arc<Mount> {
         &self.shared.mount
     }

@@ -107,11 +107,13 @@ impl ClientNetwork {
     ) -> Reply<'a, (StorageResponse, Bytes)> {
         Box::pin(async move {
             let (response, bytes) = match &self.link {
-                Link::Quic(endpoint) => endpoint
-                    .peer(node.0.into(), node.1)
-                    .call::<_, StorageResponse>(lane, request, payload, deadline)
-                    .await
-                    .map_err(Error::from)?,
+                Link::Quic(endpoint) => {
+                    let (peer, begun) = (endpoint.peer(node.0.into(), node.1), Instant::now());
+                    let answer = peer.call::<_, StorageResponse>(lane, request, payload, deadline).await;
+                    let read = answer.as_ref().ok().map(|(_, bytes)| bytes);
+                    note_traffic(node.0, request, (payload, read), begun.elapsed());
+                    answer.map_err(Error::from)?
+                }
                 Link::Memory(transport) => within(deadline, transport.storage(node.0, request, payload)).await?,
             };
             match response {
@@ -119,6 +121,13 @@ impl ClientNetwork {
                 other => Ok((other, bytes)),
             }
         })
+    }
+
+    /// Closes the connections to servers with these certificates, and makes no new ones.
+    pub(crate) fn refuse(&self, revoked: &dfs_common::wire::members::Revoked) {
+        if let Link::Quic(endpoint) = &self.link {
+            endpoint.refuse(revoked);
+        }
     }
 
     /// `None`: there are no such servers.
@@ -142,6 +151,28 @@ impl ClientNetwork {
             Link::Memory(_) => {}
         }
     }
+}
+
+/// Counts a request for `dfs top`. `read` is the payload of its answer, if it has got one.
+fn note_traffic(
+    node: StorageId,
+    request: &StorageRequest,
+    (written, read): (&[Bytes], Option<&Bytes>),
+    took: Duration,
+) {
+    let chain = match request {
+        StorageRequest::Mutate(request) => request.chain,
+        StorageRequest::Read { chain, .. } | StorageRequest::Sync { chain, .. } => *chain,
+        _ => return,
+    };
+    let tally = dfs_common::wire::observe::Tally {
+        count: 1,
+        errors: read.is_none().into(),
+        read_bytes: read.map_or(0, Bytes::len) as u64,
+        written_bytes: written.iter().map(Bytes::len).sum::<usize>() as u64,
+        waited_ns: took.as_nanos() as u64,
+    };
+    dfs_tasks::activity::note_traffic((chain, node), tally);
 }
 
 /// Any free port; on loopback if all servers are there, so that the port is not needlessly

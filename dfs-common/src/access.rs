@@ -219,6 +219,11 @@ impl User {
     }
 
     #[must_use]
+    pub fn is_admin(&self) -> bool {
+        self.roles.iter().any(|role| role.as_str() == ADMIN)
+    }
+
+    #[must_use]
     pub fn is_in(&self, gid: u32) -> bool {
         self.gid == gid || self.groups.contains(&gid)
     }
@@ -231,6 +236,11 @@ const USUAL_ROLES: [(&str, Permissions); 4] = [
     ("analyst", Permissions::READ),
     ("public", Permissions::NONE),
 ];
+
+/// The roles that every cluster has.
+pub fn usual_roles() -> impl Iterator<Item = PrincipalName> {
+    USUAL_ROLES.iter().map(|(role, _)| PrincipalName((*role).to_owned()))
+}
 
 /// Whom an entry of an access list is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -301,7 +311,7 @@ impl AccessList {
     /// all roles together, else that for everyone.
     #[must_use]
     pub fn decide(&self, user: &User) -> (Permissions, Reason) {
-        if user.roles.iter().any(|role| role.as_str() == ADMIN) {
+        if user.is_admin() {
             return (Permissions::ALL, Reason::Admin);
         }
         if let Some(&granted) = self.entries.get(&Subject::User(user.name.clone())) {
@@ -451,7 +461,7 @@ impl AccessKey {
 #[derive(Debug, thiserror::Error)]
 enum Invalid<'a> {
     #[error(
-        "{0:?} is not a name for a user or role: use up to {PRINCIPAL_NAME_MAX_BYTES} lower-case letters, digits and -_., beginning with a letter"
+        "{0:?} is not a name for a user, role or group: use up to {PRINCIPAL_NAME_MAX_BYTES} lower-case letters, digits and -_., beginning with a letter"
     )]
     Name(&'a str),
     #[error("permission {0:?} is none of read, write, delete, share; or say none or all")]

@@ -59,6 +59,7 @@ codes! {
     KeyWrapperFailed = "KEY_WRAPPER_FAILED",
     KeyServiceSoft = "KEY_SERVICE_SOFT",
     NoCustodians = "NO_CUSTODIANS",
+    CertExpires = "CERT_EXPIRES",
 }
 
 impl fmt::Display for HealthCode {

@@ -19,6 +19,7 @@ pub mod error;
 pub mod format;
 pub mod health;
 pub mod id;
+pub mod id_map;
 pub mod inode_rules;
 pub mod layout;
 pub mod level;
@@ -26,6 +27,7 @@ pub mod lock;
 pub mod name;
 pub mod planted;
 pub mod policy;
+pub mod principal;
 pub mod time;
 pub mod token;
 pub mod trace;
@@ -52,15 +54,17 @@ pub use id::{
     FileHandleId, Hold, HoldEpoch, Incarnation, InodeId, KekVersion, KeyRevision, MetaId, NodeName, RequestId, Role,
     RoutingVersion, SequenceNumber, SessionId, StorageId, StoreId,
 };
+pub use id_map::{HostMap, IdMap, IdRange, MappedHost};
 pub use layout::Layout;
 pub use level::Level;
 pub use lock::{FileLock, LockFamily, LockKind, LockOwner, LockRange, LockRefusal, LockTable};
 pub use name::{Place, ValidName};
 pub use policy::{ConflictPolicy, Policy, PolicyChange, Profile};
+pub use principal::{Principal, PrincipalChange, PrincipalKind, Principals, Roster, Standing};
 pub use time::Timestamp;
 pub use token::{Token, TokenId, TokenInfo, TokenRequest};
-pub use trace::{Trace, TraceId};
+pub use trace::{SpanId, Trace, TraceId};
 pub use trash::{TrashId, TrashTime};
 pub use version::{Causality, ChunkVector, ChunkVersion, HybridClock, MAX_EARLIER_EPOCHS, VersionVector};
-pub use volume::{VolumeId, VolumeInfo, VolumeLimits, VolumeUsage};
+pub use volume::{Account, Owner, Quota, VolumeChange, VolumeId, VolumeInfo, VolumeLimits, VolumeUsage};
 pub use whereabouts::Whereabouts;

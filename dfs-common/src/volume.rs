@@ -48,4 +48,55 @@ pub struct VolumeInfo {
     pub path: String,
     pub limits: VolumeLimits,
     pub usage: VolumeUsage,
+    /// Whether the audit trail records who opens its files for reading.
+    pub records_opens: bool,
+}
+
+/// Whose quotas an inode counts against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Owner {
+    pub uid: u32,
+    pub gid: u32,
+}
+
+impl Owner {
+    #[must_use]
+    pub const fn accounts(self) -> [Account; 2] {
+        [Account::User(self.uid), Account::Group(self.gid)]
+    }
+}
+
+/// Who has a quota in a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Account {
+    User(u32),
+    Group(u32),
+}
+
+impl fmt::Display for Account {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::User(uid) => write!(f, "uid {uid}"),
+            Self::Group(gid) => write!(f, "gid {gid}"),
+        }
+    }
+}
+
+/// What an account may have in a volume, and what it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Quota {
+    pub limits: VolumeLimits,
+    pub usage: VolumeUsage,
+}
+
+/// Quotas in one answer.
+pub const QUOTAS_TOGETHER: usize = 1_024;
+
+/// What an administrator changes about a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VolumeChange {
+    /// This also makes an empty directory a volume.
+    Limits(VolumeLimits),
+    Quota(Account, VolumeLimits),
+    RecordOpens(bool),
 }

@@ -137,7 +137,7 @@ impl Joining {
         }
         let removed = std::fs::remove_file(&self.mark).map_err(LogError::io("removing", &self.mark));
         match removed.and_then(|()| self.mark.parent().map_or(Ok(()), sync_directory)) {
-            Ok(()) => tracing::info!("caught up with the other metadata servers; voting from now on"),
+            Ok(()) => tracing::info!("caught up with the other servers of its group; voting from now on"),
             // The server joins again after a restart, which is harmless.
             Err(error) => tracing::warn!(%error, "the joining mark stays"),
         }

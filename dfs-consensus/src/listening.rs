@@ -58,8 +58,8 @@ impl Listening {
             let resigns = !deaf && is_short && self.somebody_has_room() && self.hearing.lock().make_way(now);
             for news in news {
                 match news {
-                    News::IsSilent(id) => tracing::warn!("metadata server {id} does not answer this leader"),
-                    News::AnswersAgain(id) => tracing::info!("metadata server {id} answers again"),
+                    News::IsSilent(id) => tracing::warn!("server {id} of this group does not answer this leader"),
+                    News::AnswersAgain(id) => tracing::info!("server {id} of this group answers again"),
                 }
             }
             if deaf {

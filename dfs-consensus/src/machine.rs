@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{AnyError, EntryPayload, OptionalSend, StorageIOError};
@@ -31,6 +32,10 @@ pub(super) struct MachineStore {
 /// memory, and switching threads costs more. Larger batches must not delay other work. Their number
 /// would say little, since one command may have hundreds of changes.
 const INLINE_BYTES: usize = 1 << 10;
+
+/// When the last batch began to be applied, and how long that took. A command shows this as its own
+/// span; under load it may be that of the next batch.
+pub(crate) static LAST_APPLY: parking_lot::Mutex<Option<(Instant, Duration)>> = parking_lot::Mutex::new(None);
 
 /// Runs blocking work so that it does not hold up other tasks.
 fn blocking<R>(work: impl FnOnce() -> R) -> R {
@@ -176,11 +181,14 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
             EntryPayload::Normal(batch) => batch.0.iter().map(bytes::Bytes::len).sum(),
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
         };
-        if entries.iter().map(size).sum::<usize>() <= INLINE_BYTES {
+        let begun = Instant::now();
+        let outcomes = if entries.iter().map(size).sum::<usize>() <= INLINE_BYTES {
             self.apply_entries(&entries)
         } else {
             blocking(|| self.apply_entries(&entries))
-        }
+        };
+        *LAST_APPLY.lock() = Some((begun, begun.elapsed()));
+        outcomes
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {

@@ -40,7 +40,7 @@ fn within<T>(patience: Duration, call: DiskCall, mut attempt: impl FnMut() -> io
         match dfs_disk::meaning(call, &error) {
             Meaning::NotNow(scarce) if scarce != Scarce::Space && start.elapsed() < patience => {
                 if pauses == PAUSES {
-                    tracing::warn!(%error, "this metadata server has run out of {scarce}: it waits");
+                    tracing::warn!(%error, "this server has run out of {scarce}: it waits");
                 }
                 std::thread::sleep(pauses.next_pause());
             }

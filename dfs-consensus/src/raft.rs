@@ -9,11 +9,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::machine::LAST_APPLY;
 use async_trait::async_trait;
+use dfs_common::Error;
 use dfs_common::MetaId;
 use dfs_common::wire::meta::LEADER_CONFIRMED_MS;
+use dfs_common::wire::observe::{About, SpanKind};
 use dfs_metrics::{CONSENSUS, ConsensusStep};
 use dfs_net::{BootInstant, BoxFuture, wall_clock};
+use dfs_tasks::Span;
 use openraft::error::{InitializeError, RaftError};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, VoteRequest};
 use parking_lot::Mutex;
@@ -315,12 +319,23 @@ async fn initialize(raft: &Raft, members: BTreeSet<u64>) -> Result<(), Consensus
     }
 }
 
+fn plain(error: &ConsensusError) -> Error {
+    let (code, detail) = (error.code(), error.to_string());
+    Error { code, detail }
+}
+
 #[async_trait]
 impl Consensus for RaftConsensus {
     async fn propose(&self, command: Vec<u8>, deadline: Duration) -> Result<Vec<u8>, ConsensusError> {
         let timed = CONSENSUS.begin_within(ConsensusStep::Propose, deadline);
+        let span = Span::step("consensus");
         let outcome = self.order(command, deadline).await;
         timed.end(outcome.as_ref().err().map(ConsensusError::code));
+        let applied = *LAST_APPLY.lock();
+        if let Some((trace, (begun, took))) = span.trace().filter(|_| outcome.is_ok()).zip(applied) {
+            Span::under(Some(trace), SpanKind::Step, "apply", About::default()).end_as(begun, took);
+        }
+        span.end(outcome.as_ref().err().map(plain).as_ref());
         outcome
     }
 
@@ -329,7 +344,9 @@ impl Consensus for RaftConsensus {
             return Ok(());
         }
         let timed = CONSENSUS.begin(ConsensusStep::Confirm);
+        let span = Span::step("confirm leadership");
         let confirmed = self.confirm().await;
+        span.end(confirmed.as_ref().err().map(plain).as_ref());
         timed.end(confirmed.as_ref().err().map(ConsensusError::code));
         confirmed
     }

@@ -90,6 +90,11 @@ impl CertificateAuthority {
         })
     }
 
+    /// A secret for another purpose, which reveals nothing about the authority's key.
+    pub(crate) fn derive(&self, purpose: &str) -> zeroize::Zeroizing<[u8; 32]> {
+        blake3::derive_key(purpose, self.key.serialized_der()).into()
+    }
+
     /// Reads `ca.pem` and `ca.key`.
     pub fn load(directory: &Path) -> Result<Self> {
         let certificate_pem = text(&directory.join("ca.pem"))?;

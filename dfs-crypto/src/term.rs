@@ -54,6 +54,12 @@ impl Term {
         self.left(self.from)
     }
 
+    /// Whether its renewal has failed for long: a third of its term is left, and at most 60 days.
+    #[must_use]
+    pub fn is_overdue(self, now: Timestamp) -> bool {
+        self.renewal == Renewal::Automatic && self.left(now) <= self.length().min(Self::USUAL) / 3
+    }
+
     /// Also if `now` is long before its beginning: such a clock would never find it due.
     #[must_use]
     pub fn is_due(self, now: Timestamp) -> bool {
@@ -74,6 +80,7 @@ mod tests {
         let term = Term::new(day(1_000), Term::USUAL, Renewal::Automatic);
         let due = [600, 999, 1_059, 1_060, 2_000].map(|number| term.is_due(day(number)));
         assert_eq!(due, [true, false, false, true, true]);
+        assert_eq!([1_119, 1_120].map(|number| term.is_overdue(day(number))), [false, true]);
         assert!(term.left(day(1_180)).is_zero() && !term.left(day(1_179)).is_zero());
         assert!(!Term::new(day(0), Term::OF_LOGIN, Renewal::ByLogin).is_due(day(1)));
     }

@@ -5,6 +5,7 @@
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use dfs_common::token::TOKEN_MAX_BYTES;
+use dfs_common::wire::members::MemberKey;
 use dfs_common::{Cause, ClusterId, Error, ErrorCode};
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::JwkSet;
@@ -12,6 +13,7 @@ use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation, dang
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use crate::certificate::CertificateAuthority;
 use crate::error::{CryptoError, Result};
 
 /// Clocks of others may be this many seconds behind.
@@ -37,6 +39,16 @@ pub struct Claims {
     pub exp: u64,
     pub jti: String,
     pub cnf: Confirmation,
+}
+
+impl Claims {
+    pub fn to_json(&self) -> Result<String> {
+        serde_json::to_string(self).map_err(|_| CryptoError::Seal)
+    }
+
+    pub fn from_json(text: &str) -> Result<Self, TokenError> {
+        serde_json::from_str(text).map_err(malformed)
+    }
 }
 
 /// Who may use the token (RFC 7800).
@@ -83,7 +95,7 @@ pub fn issuer(cluster: ClusterId) -> String {
 /// The key with which a cluster signs.
 pub struct Signer {
     key: EncodingKey,
-    public: Vec<u8>,
+    public: MemberKey,
 }
 
 impl std::fmt::Debug for Signer {
@@ -104,12 +116,25 @@ impl Signer {
         let key = Ed25519KeyPair::from_pkcs8(pkcs8).map_err(|_| CryptoError::Seal)?;
         Ok(Self {
             key: EncodingKey::from_ed_der(pkcs8),
-            public: key.public_key().as_ref().to_vec(),
+            public: MemberKey(key.public_key().as_ref().try_into().map_err(|_| CryptoError::Seal)?),
         })
     }
 
+    /// The signer of a key service. Every key server has the key of the authority, so all derive
+    /// the same one.
+    pub fn of(authority: &CertificateAuthority) -> Result<Self> {
+        let seed = authority.derive("dfs 2026-12 key that signs tokens");
+        let key = Ed25519KeyPair::from_seed_unchecked(seed.as_ref()).map_err(|_| CryptoError::Seal)?;
+        Self::load(key.to_pkcs8().map_err(|_| CryptoError::Seal)?.as_ref())
+    }
+
     fn key_id(&self) -> String {
-        blake3::hash(&self.public).to_hex()[..16].to_owned()
+        key_id(self.public)
+    }
+
+    #[must_use]
+    pub const fn public_key(&self) -> MemberKey {
+        self.public
     }
 
     pub fn sign(&self, claims: &Claims) -> Result<String> {
@@ -117,16 +142,21 @@ impl Signer {
         header.kid = Some(self.key_id());
         encode(&header, claims, &self.key).map_err(|_| CryptoError::Seal)
     }
+}
 
-    /// The public key as a JSON Web Key Set, with which anybody can verify the cluster's tokens.
-    #[must_use]
-    pub fn public_keys(&self) -> String {
-        let key = serde_json::json!({
+fn key_id(key: MemberKey) -> String {
+    blake3::hash(&key.0).to_hex()[..16].to_owned()
+}
+
+/// Public keys as a JSON Web Key Set, with which anybody can verify the cluster's tokens.
+pub fn key_set(keys: impl IntoIterator<Item = MemberKey>) -> String {
+    let describe = |key| {
+        serde_json::json!({
             "kty": "OKP", "crv": "Ed25519", "use": "sig", "alg": "EdDSA",
-            "kid": self.key_id(), "x": base64_url(&self.public),
-        });
-        serde_json::json!({ "keys": [key] }).to_string()
-    }
+            "kid": key_id(key), "x": base64_url(&key.0),
+        })
+    };
+    serde_json::json!({ "keys": keys.into_iter().map(describe).collect::<Vec<_>>() }).to_string()
 }
 
 fn base64_url(bytes: &[u8]) -> String {
@@ -231,7 +261,7 @@ mod tests {
     #[test]
     fn a_token_opens_with_its_clusters_keys_while_it_is_valid() {
         let signer = signer();
-        let (token, keys) = (signer.sign(&claims()).unwrap(), signer.public_keys());
+        let (token, keys) = (signer.sign(&claims()).unwrap(), key_set([signer.public_key()]));
         assert_eq!(verify(&token, &keys, CLUSTER, NOW), Ok(claims()));
         assert_eq!(inspect(&token), Ok(claims()));
         assert_eq!(verify(&token, &keys, CLUSTER, NOW + 60), Err(TokenError::Expired));
@@ -241,7 +271,7 @@ mod tests {
         assert!(matches!(other, Err(TokenError::OtherCluster(_))));
         let stranger = super::tests::signer();
         assert_eq!(
-            verify(&token, &stranger.public_keys(), CLUSTER, NOW),
+            verify(&token, &key_set([stranger.public_key()]), CLUSTER, NOW),
             Err(TokenError::UnknownKey)
         );
     }
@@ -249,7 +279,7 @@ mod tests {
     #[test]
     fn every_changed_byte_and_every_other_algorithm_is_refused() {
         let signer = signer();
-        let (token, keys) = (signer.sign(&claims()).unwrap(), signer.public_keys());
+        let (token, keys) = (signer.sign(&claims()).unwrap(), key_set([signer.public_key()]));
         for at in 0..token.len() {
             let mut bytes = token.clone().into_bytes();
             bytes[at] = if bytes[at] == b'A' { b'B' } else { b'A' };
@@ -272,7 +302,7 @@ mod tests {
         // Our public key as the secret of an HMAC.
         let mut header = Header::new(Algorithm::HS256);
         header.kid = Some(kid);
-        let forged = encode(&header, &claims(), &EncodingKey::from_secret(&signer.public).unwrap()).unwrap();
+        let forged = encode(&header, &claims(), &EncodingKey::from_secret(&signer.public.0).unwrap()).unwrap();
         assert_eq!(
             verify(&forged, &keys, CLUSTER, NOW),
             Err(TokenError::Algorithm("HS256".into()))
@@ -283,7 +313,7 @@ mod tests {
     #[test]
     fn claims_are_complete_and_strictly_typed() {
         let signer = signer();
-        let keys = signer.public_keys();
+        let keys = key_set([signer.public_key()]);
         let good = serde_json::to_value(claims()).unwrap();
         let refused = |payload: &str| {
             matches!(

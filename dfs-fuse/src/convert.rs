@@ -16,7 +16,7 @@ use fuser::{
 const PREFERRED_IO_BYTES: u32 = 1 << 20;
 
 /// Linux's id for a user or group that has none here.
-const NOBODY: u32 = 65_534;
+pub(crate) const NOBODY: u32 = 65_534;
 
 /// The unit of `st_blocks`.
 const SECTOR_BYTES: u64 = 512;
@@ -135,8 +135,7 @@ pub(crate) fn is_sparse(attributes: &Attributes) -> bool {
 
 /// Attributes with the space that the file uses. For a file with holes the chains report it; if
 /// they do not answer within a second, the length is used instead.
-pub(crate) async fn attr_with_room(client: &Client, attributes: &Attributes) -> FileAttr {
-    let mut attr = file_attr(attributes);
+pub(crate) async fn attr_with_room(client: &Client, attributes: &Attributes, mut attr: FileAttr) -> FileAttr {
     if is_sparse(attributes)
         && let Ok(bytes) = client.allocated_bytes(attributes).await
     {
@@ -225,15 +224,12 @@ pub(crate) struct Creation {
 }
 
 impl Creation {
-    pub(crate) const fn new(owner: Owner, mode: u32, umask: u32) -> Self {
+    pub(crate) const fn new(owner: Caller, mode: u32, umask: u32) -> Self {
         let mode = NewMode {
             mode: mode & 0o7777,
             umask,
         };
-        Self {
-            owner: creator(owner),
-            mode,
-        }
+        Self { owner, mode }
     }
 }
 

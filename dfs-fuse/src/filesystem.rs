@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use dfs_client::{Client, SyncScope};
-use dfs_common::wire::namespace::SetAttributes;
+use dfs_common::wire::namespace::{Caller, SetAttributes};
 use dfs_common::{InodeId, Result, ValidName};
 use fuser::{
     AccessFlags, BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, Filesystem, INodeNo, IoctlFlags, KernelConfig,
@@ -50,6 +50,10 @@ impl Adapter {
             InodeId::ROOT => self.root,
             inode => inode,
         }
+    }
+
+    fn creator(&self, owner: Owner) -> Caller {
+        self.handlers.ids().in_cluster(convert::creator(owner))
     }
 
     fn place(&self, parent: INodeNo, name: &OsStr) -> (InodeId, Result<ValidName>) {
@@ -143,7 +147,10 @@ impl Filesystem for Adapter {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let (kind, new) = (convert::kind_of_mode(mode), Creation::new(owner, mode, umask));
+        let (kind, new) = (
+            convert::kind_of_mode(mode),
+            Creation::new(self.creator(owner), mode, umask),
+        );
         self.handlers
             .mknod(request, self.place(parent, name), kind, rdev, new, reply);
     }
@@ -158,7 +165,7 @@ impl Filesystem for Adapter {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let new = Creation::new(owner, mode, umask);
+        let new = Creation::new(self.creator(owner), mode, umask);
         self.handlers.mkdir(request, self.place(parent, name), new, reply);
     }
 
@@ -179,7 +186,7 @@ impl Filesystem for Adapter {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let (target, owner) = (target.as_os_str().as_bytes().to_vec(), convert::creator(owner));
+        let (target, owner) = (target.as_os_str().as_bytes().to_vec(), self.creator(owner));
         self.handlers
             .symlink(request, self.place(parent, name), target, owner, reply);
     }
@@ -334,8 +341,8 @@ impl Filesystem for Adapter {
         self.handlers.lseek(request, inode, handle, (offset, whence), reply);
     }
 
-    fn opendir(&self, _request: &Request, inode: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
-        self.handlers.opendir(self.inode(inode), reply);
+    fn opendir(&self, request: &Request, inode: INodeNo, _flags: OpenFlags, reply: ReplyOpen) {
+        self.handlers.opendir(request, self.inode(inode), reply);
     }
 
     fn readdir(&self, request: &Request, inode: INodeNo, handle: FileHandle, offset: u64, reply: ReplyDirectory) {
@@ -418,7 +425,7 @@ impl Filesystem for Adapter {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let new = Creation::new(owner, mode, umask);
+        let new = Creation::new(self.creator(owner), mode, umask);
         self.handlers
             .create(request, self.place(parent, name), new, flags, reply);
     }
@@ -435,7 +442,7 @@ impl Filesystem for Adapter {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let new = Creation::new(owner, mode, umask);
+        let new = Creation::new(self.creator(owner), mode, umask);
         self.handlers.tmpfile(request, self.inode(parent), new, flags, reply);
     }
 

@@ -10,8 +10,10 @@ mod capabilities;
 mod convert;
 mod directory;
 mod filesystem;
+mod following;
 mod groups;
 mod handlers;
+mod ids;
 mod kernel;
 mod locks;
 mod mount;
@@ -27,6 +29,7 @@ mod stat;
 mod transfer;
 
 pub use access_times::AccessTimes;
+pub use following::Following;
 pub use mount::{
     Checks, Connection, IfInUse, MountError, MountOptions, Mounted, check_mount_point, mount, resolve_mount_point,
     unmount,

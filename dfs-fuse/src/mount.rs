@@ -60,7 +60,7 @@ pub struct MountOptions {
 
 impl MountOptions {
     fn times(&self) -> AccessTimes {
-        if self.read_only || self.checks == Checks::Cluster {
+        if self.read_only || self.checks != Checks::Kernel {
             return AccessTimes::Kept;
         }
         self.access_times
@@ -74,6 +74,8 @@ pub enum Checks {
     Kernel,
     /// The cluster. It treats all local users as the cluster user to whom the mount belongs.
     Cluster,
+    /// The cluster holds a mapped host to its map, and the kernel tells the users in it apart.
+    Both,
 }
 
 /// Why mounting or unmounting failed, in one line each.
@@ -211,7 +213,7 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
         path: path.clone(),
         source,
     };
-    let lists = if options.acl && options.checks == Checks::Kernel {
+    let lists = if options.acl && options.checks != Checks::Cluster {
         AccessLists::Obeyed
     } else {
         AccessLists::Absent
@@ -285,7 +287,7 @@ fn session_config(options: &MountOptions, threads: usize) -> Config {
         ),
         either(options.sync, MountOption::Sync, MountOption::Async),
     ];
-    if options.checks == Checks::Kernel {
+    if options.checks != Checks::Cluster {
         config.mount_options.push(MountOption::DefaultPermissions);
     }
     config
@@ -331,7 +333,7 @@ fn kernel_options(device: i32, mount_point_mode: u32, options: &MountOptions) ->
         "fd={device},rootmode={:o},user_id={user},group_id={group}",
         mount_point_mode & libc::S_IFMT
     );
-    if options.checks == Checks::Kernel {
+    if options.checks != Checks::Cluster {
         data.push_str(",default_permissions");
     }
     if options.allow_other {

@@ -4,11 +4,13 @@
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use dfs_common::{ErrorCode, InodeId, Result};
-use dfs_metrics::MOUNT;
-use dfs_tasks::{contained, trace};
+use dfs_common::wire::observe::{About, Tally, is_routine};
+use dfs_common::{ErrorCode, InodeId, Result, Trace};
+use dfs_metrics::{MOUNT, is_failure};
+use dfs_tasks::activity::{self, Ended};
+use dfs_tasks::{Span, contained, trace};
 use fuser::{Errno, Request};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -17,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::convert::errno;
 use crate::operation::Operation;
 use crate::recent::Recent;
-use crate::signals;
+use crate::{following, signals};
 
 /// Requests in progress. A write carries up to 1 MiB, so this bounds memory. Further requests wait
 /// in the kernel, where their processes can still be killed. Every request ends by the client's
@@ -43,6 +45,9 @@ pub(crate) struct Subject {
     inode: InodeId,
     thread: u32,
     changes: bool,
+    uid: u32,
+    /// What it asks to read or write.
+    bytes: u32,
 }
 
 impl Subject {
@@ -53,6 +58,8 @@ impl Subject {
             inode,
             thread: request.pid(),
             changes: false,
+            uid: request.uid().unwrap_or(u32::MAX),
+            bytes: 0,
         }
     }
 
@@ -65,6 +72,46 @@ impl Subject {
 
     pub(crate) const fn thread(&self) -> u32 {
         self.thread
+    }
+
+    pub(crate) const fn of_bytes(self, bytes: u32) -> Self {
+        Self { bytes, ..self }
+    }
+
+    fn span(&self) -> Span {
+        let about = About {
+            inode: Some(self.inode),
+            uid: Some(self.uid),
+            ..About::default()
+        };
+        Span::request(self.operation.name(), about, following::trace_of(self.thread))
+    }
+
+    /// Counts the request for `dfs top` and `dfs sla`.
+    fn count(&self, took: Duration, error: Option<&dfs_common::Error>) {
+        if self.operation.class().is_none() {
+            return;
+        }
+        let bytes = |operation| {
+            if self.operation == operation && error.is_none() {
+                self.bytes.into()
+            } else {
+                0
+            }
+        };
+        activity::note(&Ended {
+            uid: self.uid,
+            inode: self.inode,
+            operation: (self.operation as u8, self.operation.name()),
+            tally: Tally {
+                count: 1,
+                errors: error.is_some_and(|error| !is_routine(error.code)).into(),
+                read_bytes: bytes(Operation::Read),
+                written_bytes: bytes(Operation::Write),
+                waited_ns: took.as_nanos() as u64,
+            },
+            has_failed: error.is_some_and(|error| is_failure(error.code)),
+        });
     }
 }
 
@@ -104,7 +151,12 @@ impl Requests {
     {
         // Every future that wraps this one would otherwise copy its kilobytes.
         let work = Box::pin(work);
-        let timed = subject.operation.class().map(|class| MOUNT.begin(class));
+        let span = subject.span();
+        let trace = span.trace().unwrap_or_else(trace::draw);
+        let timed = subject
+            .operation
+            .class()
+            .map(|class| MOUNT.begin(class).of(Some(trace)));
         let Some(slot) = self.slot() else {
             return answer(Err(Errno::EIO));
         };
@@ -119,14 +171,15 @@ impl Requests {
             }
             answer(result);
         };
-        self.start(async move {
+        self.start(trace, async move {
             let _slot = slot;
-            let begun = Instant::now();
             let mut work = pin!(contained(work));
             tokio::select! {
                 biased;
                 result = &mut work => {
-                    slow(subject, begun.elapsed());
+                    let took = span.end(result.as_ref().err());
+                    slow(subject, took);
+                    subject.count(took, result.as_ref().err());
                     // Before the answer, so that its caller finds it in the metrics.
                     if let Some(timed) = timed {
                         timed.end(result.as_ref().err().map(|error| error.code));
@@ -134,7 +187,7 @@ impl Requests {
                     answer(result.map_err(|error| report(subject, &error)));
                 }
                 () = signals::killed(subject.thread) => {
-                    drop(timed);
+                    drop((timed, span));
                     answer(Err(Errno::EINTR));
                     // The work still runs to its end, which is bounded, so that the client's state
                     // stays consistent.
@@ -163,7 +216,7 @@ impl Requests {
         self.recent.take(subject.thread, None);
         let stop = CancellationToken::new();
         let work = work(stop.clone());
-        self.start(async move {
+        self.start(trace::draw(), async move {
             let _waiter = waiter;
             let mut work = pin!(contained(work));
             let result = tokio::select! {
@@ -174,15 +227,19 @@ impl Requests {
                     work.await
                 }
             };
+            // A wait for a lock is not slow, so only its error gets a span.
+            if let Err(error) = &result {
+                subject.span().end(Some(error));
+            }
             answer(result.map_err(|error| report(subject, &error)));
         });
     }
 
     /// Works on the FUSE thread for as long as that needs no waiting.
-    fn start(&self, work: impl Future<Output = ()> + Send + 'static) {
+    fn start(&self, trace: Trace, work: impl Future<Output = ()> + Send + 'static) {
         // A panic must not end the FUSE thread. fuser answers a request whose reply is dropped.
         let work = trace::serve(
-            trace::draw(),
+            trace,
             contained(async {
                 work.await;
                 Ok(())
@@ -202,7 +259,18 @@ impl Requests {
         if let Some(class) = subject.operation.class() {
             MOUNT.count(class, result.as_ref().err().map(|error| error.code));
         }
+        subject.count(Duration::ZERO, result.as_ref().err());
+        if let Err(error) = &result {
+            subject.span().end(Some(error));
+        }
         answer(result.map_err(|error| report(subject, &error)));
+    }
+
+    /// The errno of a request that is refused before any work begins.
+    pub(crate) fn refuse(&self, subject: Subject, error: dfs_common::Error) -> Errno {
+        let errno = errno(&error);
+        self.answered::<()>(subject, Err(error), drop);
+        errno
     }
 
     /// Runs work that may spawn tasks.

@@ -189,6 +189,8 @@ fn name_for(
 ) -> Result<NodeName, KeyError> {
     let numbers = match (role, address) {
         (Role::Storage, Some(_)) => 1..u64::from(u32::MAX),
+        // The metadata group checks that this principal exists.
+        (Role::Client, None) if number >= Some(FIRST_USER) => FIRST_USER..u64::MAX,
         (Role::Client | Role::Admin, None) => 1..FIRST_USER,
         _ => {
             return Err(KeyError::BadInvitation(

@@ -6,13 +6,16 @@ use std::net::IpAddr;
 
 use dfs_common::config::Pacing;
 use dfs_common::wire::keys::{
-    Envelope, KeyClaim, KeyEvent, KeyReplacement, KeyRequest, KeyResponse, KeyServerRequest, KeyServerStatus, KeyUse,
-    Master, PublicKey, VolumeKeks,
+    Envelope, KeyClaim, KeyEvent, KeyReplacement, KeyRequest, KeyResponse, KeyServerAnswer, KeyServerRequest,
+    KeyServerStatus, KeyUse, Master, PublicKey, VolumeKeks,
 };
 use dfs_common::wire::members::{GuestRequest, GuestResponse, MemberRequest};
-use dfs_common::{ErrorCode, InodeId, KekVersion, MetaId, NodeName, Result, Role, VolumeId, codec};
+use dfs_common::wire::observe::{About, SpanKind};
+use dfs_common::{ErrorCode, InodeId, KekVersion, MetaId, NodeName, Result, Role, TokenId, VolumeId, codec};
+use dfs_crypto::token::Claims;
 use dfs_crypto::{MasterKey, PeerIdentity};
 use dfs_net::{Incoming, Outgoing, Service, Weight};
+use dfs_tasks::Span;
 use tracing::{info, warn};
 
 use crate::error::KeyError;
@@ -38,7 +41,16 @@ impl Service for KeyService {
     }
 
     async fn call(&self, incoming: Incoming<KeyRequest>) -> Result<Outgoing> {
-        let answer = match self.answer(incoming.peer, incoming.request).await {
+        let about = About {
+            peer: Some(incoming.peer.name),
+            ..About::default()
+        };
+        let span = Span::child(SpanKind::Serve, "keys", about);
+        let answer = span
+            .around(Box::pin(self.answer(incoming.peer, incoming.request)))
+            .await;
+        span.end(answer.as_ref().err());
+        let answer = match answer {
             Ok(answer) => answer,
             Err(error) if error.code == ErrorCode::NotLeader => self.redirect(),
             Err(error) => KeyResponse::Failed(error),
@@ -57,6 +69,8 @@ impl Service for KeyService {
 fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
     let (roles, what): (&[Role], _) = match request {
         KeyRequest::Fetch { .. } => (&[Role::Client, Role::Admin], "have the keys of a volume"),
+        KeyRequest::Observe(_) => (&[Role::Admin], "read logs and spans"),
+        KeyRequest::SignToken(_) => (&[Role::Client, Role::Admin], "have a token signed"),
         KeyRequest::Status => (&[Role::Admin, Role::Keys], "see the state of the keys"),
         KeyRequest::Store { .. } => (&[Role::Admin, Role::Keys], "provide a master key"),
         KeyRequest::Rotate(_) | KeyRequest::Shred(_) | KeyRequest::ShredVolume(_) | KeyRequest::SetCustodians(_) => {
@@ -96,6 +110,8 @@ impl KeyService {
                 let key = self.masters.key(id).ok_or(KeyError::NoMaster)?;
                 Ok(KeyResponse::Lent(key.seal_to(to)?))
             }
+            KeyRequest::Observe(question) => Ok(KeyResponse::Observed(dfs_tasks::observe(question))),
+            KeyRequest::SignToken(token) => self.sign_token(peer, token).await,
             KeyRequest::Member(renew @ MemberRequest::Renew(_)) => self.about_members(identity, renew).await,
             _ if !self.leads() => Err(KeyError::NotLeader.into()),
             KeyRequest::Fetch { claim, purpose, to } => self.fetch(peer, claim, purpose, to).await,
@@ -116,6 +132,14 @@ impl KeyService {
             KeyRequest::SetCustodians(key) => self.set_custodians(peer, key).await,
             _ => Err(KeyError::Unexpected.into()),
         }
+    }
+
+    async fn sign_token(&self, asker: NodeName, token: TokenId) -> Result<KeyResponse> {
+        let KeyServerAnswer::Claims(claims) = self.metadata.ask(KeyServerRequest::Claims { asker, token }).await?
+        else {
+            return Err(KeyError::Unexpected.into());
+        };
+        Ok(KeyResponse::Token(self.signer.sign(&Claims::from_json(&claims)?)?))
     }
 
     fn redirect(&self) -> KeyResponse {

@@ -104,6 +104,7 @@ impl KeyServer {
             progress: Mutex::default(),
             candidate: Mutex::default(),
             endpoint: endpoint.clone(),
+            signer: dfs_crypto::token::Signer::of(&CertificateAuthority::load(&config.credentials)?)?,
             authority: CertificateAuthority::load(&config.credentials)?,
             attempts: Mutex::default(),
             started: BootInstant::now(),

@@ -51,6 +51,7 @@ pub(crate) struct KeyService {
     pub(crate) candidate: Mutex<Option<(Master, MasterKey)>>,
     pub(crate) endpoint: Endpoint,
     pub(crate) authority: CertificateAuthority,
+    pub(crate) signer: dfs_crypto::token::Signer,
     /// Their times count from `started`.
     pub(crate) attempts: Mutex<Attempts>,
     pub(crate) started: BootInstant,
@@ -90,7 +91,10 @@ impl KeyService {
 
     /// Reports to the metadata leader, and learns which certificates are valid.
     pub(crate) async fn check_in(&self) -> Result<()> {
-        let KeyServerAnswer::Validity(validity) = self.metadata.ask(KeyServerRequest::Report(self.report())).await?
+        let KeyServerAnswer::Validity(validity) = self
+            .metadata
+            .ask(KeyServerRequest::Report(self.report(), self.signer.public_key()))
+            .await?
         else {
             return Err(KeyError::Unexpected.into());
         };

@@ -26,6 +26,10 @@ pub(crate) async fn keep_master(service: Arc<KeyService>) {
         let failure = service.tend_master().await.err();
         match &failure {
             _ if failure == logged => {}
+            // At its start, a server usually has to wait for the others.
+            Some(error) if logged.is_none() && error.retry_class() != dfs_common::RetryClass::Fatal => {
+                info!("the master key is not stored here yet: {}", error.detail);
+            }
             Some(error) => warn!("the master key is not stored here; trying again: {}", error.detail),
             None => info!("the master key is stored here"),
         }

@@ -169,6 +169,7 @@ operations! {
 singles! {
     /// Something that is counted when it happens.
     Count {
+        DroppedSpans = "dfs_spans_dropped", None, Counter, ALL, "Spans that the OTLP collector has not got, because it was down or slow.";
         ReceivedBytes = "dfs_network_received", Bytes, Counter, ALL, "Bytes of QUIC packets received.";
         SentBytes = "dfs_network_sent", Bytes, Counter, ALL, "Bytes of QUIC packets sent.";
         RefusedConnections = "dfs_connections_refused", None, Counter, SERVERS,
@@ -221,6 +222,7 @@ singles! {
             "Those of them that cannot be written at QUORUM. Only at the leader.";
         ChainsSyncing = "dfs_chains_syncing", None, Gauge, META,
             "Chains that copy to a member that is out of sync. Only at the leader.";
+        ExpiringCertificates = "dfs_expiring_certificates", None, Gauge, META, "Certificates in use that have less than a third of their term left. Only at the leader.";
         Sessions = "dfs_sessions", None, Gauge, META, "Sessions of mounts. Only at the leader.";
         LeasedInodes = "dfs_leased_inodes", None, Gauge, META, "Inodes that mounts may cache. Only at the leader.";
         Inodes = "dfs_inodes", None, Gauge, META, "Files, directories and links. Only at the leader.";

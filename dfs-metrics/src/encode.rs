@@ -112,7 +112,37 @@ pub(crate) fn encode(registry: &Registry, format: Format) -> Result<String, fmt:
     let mut page = String::new();
     match format {
         Format::Classic => prometheus_text::encode(&mut page, registry)?,
-        Format::OpenMetrics => text::encode(&mut page, registry)?,
+        Format::OpenMetrics => {
+            text::encode(&mut page, registry)?;
+            for work in works() {
+                add_exemplars(&mut page, work);
+            }
+        }
     }
     Ok(page)
+}
+
+/// The library takes exemplars only from its own histograms, which need a lock for each operation.
+fn add_exemplars(page: &mut String, work: &Work) {
+    for (operation, &(name, _)) in work.operations.iter().enumerate() {
+        let Some((trace, took)) = work.exemplar(operation) else {
+            continue;
+        };
+        let (family, label) = (
+            format!("{}_seconds_bucket{{", work.names.duration),
+            format!("operation=\"{name}\""),
+        );
+        let ends = page.split_inclusive('\n').scan(0, |end, line| {
+            *end += line.len();
+            Some((*end - 1, line))
+        });
+        let mut buckets = ends.filter(|(_, line)| line.starts_with(&family) && line.contains(&label));
+        let bucket = BOUNDS_US.partition_point(|&bound| u128::from(bound) < took.as_micros());
+        if let Some((end, _)) = buckets.nth(bucket) {
+            page.insert_str(
+                end,
+                &format!(" # {{trace_id=\"{trace}\"}} {}", took.as_micros() as f64 / 1e6),
+            );
+        }
+    }
 }

@@ -13,6 +13,12 @@ pub(crate) enum Failure {
     Failed,
 }
 
+/// Whether a program that gets this error was let down by dfs.
+#[must_use]
+pub const fn is_failure(code: ErrorCode) -> bool {
+    matches!(Failure::of(code), Some(Failure::Failed | Failure::Redirected))
+}
+
 impl Failure {
     pub(crate) const EVERY: [Self; 3] = [Self::Denied, Self::Redirected, Self::Failed];
 
@@ -36,6 +42,8 @@ impl Failure {
             | ErrorCode::NameTooLong
             | ErrorCode::InvalidArgument
             | ErrorCode::NoSpace
+            | ErrorCode::QuotaExceeded
+            | ErrorCode::OtherVolume
             | ErrorCode::TooManyLinks
             | ErrorCode::FileTooBig
             | ErrorCode::NoAttribute

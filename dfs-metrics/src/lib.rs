@@ -31,5 +31,6 @@ pub use catalogue::{
     MountOperation, Reading,
 };
 pub use exporter::export;
-pub use operations::{Operations, Timed};
+pub use failure::is_failure;
+pub use operations::{Operation, Operations, Timed};
 pub use readings::Readings;

@@ -4,7 +4,9 @@ use std::marker::PhantomData;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use dfs_common::{ErrorCode, Role};
+use dfs_common::wire::observe::SLOW_MS;
+use dfs_common::{ErrorCode, Role, SpanId, Trace, TraceId};
+use parking_lot::Mutex;
 
 use crate::failure::Failure;
 
@@ -28,6 +30,10 @@ pub trait Operation: Copy {
 
     /// Its place in [`Operation::EVERY`].
     fn index(self) -> usize;
+
+    fn name(self) -> &'static str {
+        Self::EVERY[self.index()].0
+    }
 }
 
 /// Measures the operations `O`.
@@ -64,6 +70,8 @@ struct Series {
     buckets: [AtomicU64; BOUNDS_US.len() + 1],
     sum_ns: AtomicU64,
     failures: [AtomicU64; Failure::EVERY.len()],
+    /// The last slow or sampled operation.
+    exemplar: Mutex<Option<(TraceId, Duration)>>,
 }
 
 /// What was measured of one operation.
@@ -79,6 +87,7 @@ impl Series {
             buckets: [const { AtomicU64::new(0) }; BOUNDS_US.len() + 1],
             sum_ns: AtomicU64::new(0),
             failures: [const { AtomicU64::new(0) }; Failure::EVERY.len()],
+            exemplar: Mutex::new(None),
         }
     }
 }
@@ -120,6 +129,7 @@ impl<O: Operation> Operations<O> {
             begun: Instant::now(),
             deadline,
             outcome: Outcome::Open,
+            trace: None,
         }
     }
 
@@ -152,6 +162,10 @@ impl Work {
         }
     }
 
+    pub(crate) fn exemplar(&self, operation: usize) -> Option<(TraceId, Duration)> {
+        *self.series[operation].exemplar.lock()
+    }
+
     pub(crate) fn in_progress(&self) -> u64 {
         self.in_progress.load(Ordering::Relaxed)
     }
@@ -179,6 +193,7 @@ pub struct Timed {
     begun: Instant,
     deadline: Duration,
     outcome: Outcome,
+    trace: Option<Trace>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -188,6 +203,12 @@ enum Outcome {
 }
 
 impl Timed {
+    /// Makes it an exemplar if the spans of this trace are kept.
+    pub fn of(mut self, trace: Option<Trace>) -> Self {
+        self.trace = trace.filter(|trace| trace.span != SpanId::NONE);
+        self
+    }
+
     /// Ends the operation, with its error if it has one.
     pub fn end(mut self, error: Option<ErrorCode>) {
         self.outcome = Outcome::Ended(error.and_then(Failure::of));
@@ -203,6 +224,12 @@ impl Drop for Timed {
         };
         self.work.in_progress.fetch_sub(1, Ordering::Relaxed);
         self.work.record(self.operation, took, failure);
+        if let Some(trace) = self
+            .trace
+            .filter(|trace| trace.sampled || took >= Duration::from_millis(SLOW_MS))
+        {
+            *self.work.series[self.operation].exemplar.lock() = Some((trace.id, took));
+        }
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! request   deadline_ms u32, header_len u32, payload_len u32,
-//!           trace id 16, flags u16 (1: sampled), capability_len u16, capability, header, payload
+//!           trace id 16, span id u64, flags u16 (1: sampled),
+//!           capability_len u16, capability, header, payload
 //! response  status u32 (0 answer, 1 error), header_len u32, payload_len u32, header, payload
 //! ```
 //! Little-endian. Lengths are checked before anything is allocated.
@@ -11,13 +12,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
-use dfs_common::{Trace, TraceId};
+use dfs_common::{SpanId, Trace, TraceId};
 use quinn::{ReadExactError, RecvStream, SendStream, WriteError};
 
 pub(crate) const PREFIX_BYTES: usize = 12;
 
 /// Size of the fields between a request's prefix and its capability.
-pub(crate) const ORIGIN_BYTES: usize = 20;
+pub(crate) const ORIGIN_BYTES: usize = 28;
 const SAMPLED: u16 = 1;
 /// Largest capability that is accepted. No protocol version uses capabilities yet; they are
 /// skipped.
@@ -94,19 +95,21 @@ pub(crate) fn origin(trace: Trace) -> [u8; ORIGIN_BYTES] {
     let mut bytes = [0; ORIGIN_BYTES];
     bytes[..16].copy_from_slice(&trace.id.0);
     let flags = if trace.sampled { SAMPLED } else { 0 };
-    bytes[16..18].copy_from_slice(&flags.to_le_bytes());
+    bytes[16..24].copy_from_slice(&trace.span.0.to_le_bytes());
+    bytes[24..26].copy_from_slice(&flags.to_le_bytes());
     bytes
 }
 
 /// The trace context of a request, and the length of the capability that follows it.
 fn parse_origin(bytes: [u8; ORIGIN_BYTES]) -> Result<(Trace, usize), FrameError> {
-    let [id @ .., flags, flags_high, length, length_high] = bytes;
+    let [ids @ .., flags, flags_high, length, length_high] = bytes;
     let capability = usize::from(u16::from_le_bytes([length, length_high]));
     if capability > CAPABILITY_MAX_BYTES {
         return Err(FrameError::Capability(capability));
     }
     let trace = Trace {
-        id: TraceId(id),
+        id: TraceId(std::array::from_fn(|at| ids[at])),
+        span: SpanId(u64::from_le_bytes(std::array::from_fn(|at| ids[16 + at]))),
         sampled: u16::from_le_bytes([flags, flags_high]) & SAMPLED != 0,
     };
     Ok((trace, capability))
@@ -234,6 +237,7 @@ mod tests {
     fn damaged_origins() {
         let trace = Trace {
             id: TraceId([7; 16]),
+            span: SpanId(9),
             sampled: true,
         };
         assert_eq!(parse_origin(origin(trace)).unwrap(), (trace, 0));

@@ -8,10 +8,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::Trace;
 use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
+use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Introduction, Lane};
 use dfs_common::{Backoff, ErrorCode, Incarnation, NodeName, Reason, Role, codec};
-use dfs_tasks::trace;
+use dfs_tasks::{Span, trace};
 use parking_lot::Mutex;
 use quinn::{RecvStream, SendStream, VarInt, WriteError};
 use serde::Serialize;
@@ -188,17 +190,8 @@ impl Peer {
             return Err(NetError::Remote(BadMessage::Payload(payload_size).into()));
         }
         let inner = &self.inner;
-        match timeout(deadline, inner.exchange(lane, &header, payload, deadline)).await {
-            Ok(answer) => {
-                let (header, payload) = answer?;
-                Ok((codec::decode(&header)?, payload))
-            }
-            Err(_) => Err(NetError::Timeout {
-                peer: inner.there.name,
-                address: inner.there.address,
-                deadline,
-            }),
-        }
+        let (header, payload) = inner.measured(lane, &header, payload, deadline).await?;
+        Ok((codec::decode(&header)?, payload))
     }
 
     /// Returns when the `expected` process is certainly dead. Without `expected`, watches the
@@ -237,9 +230,37 @@ impl PeerInner {
         }
     }
 
+    /// One exchange within its deadline, as a span.
+    async fn measured(
+        &self,
+        lane: Lane,
+        header: &[u8],
+        payload: &[Bytes],
+        deadline: Duration,
+    ) -> Result<(Bytes, Bytes), NetError> {
+        let (peer, address) = (self.there.name, self.there.address);
+        let span = Span::child(
+            SpanKind::Call,
+            "call",
+            About {
+                peer: Some(peer),
+                ..About::default()
+            },
+        );
+        let trace = span.trace().or_else(trace::current).unwrap_or_else(trace::draw);
+        let answer = timeout(deadline, self.exchange((lane, trace), header, payload, deadline)).await;
+        let answer = answer.unwrap_or(Err(NetError::Timeout {
+            peer,
+            address,
+            deadline,
+        }));
+        span.end(answer.as_ref().err().map(|error| error.clone().into()).as_ref());
+        answer
+    }
+
     fn exchange<'a>(
         &'a self,
-        lane: Lane,
+        (lane, trace): (Lane, Trace),
         header: &'a [u8],
         payload: &'a [Bytes],
         deadline: Duration,
@@ -263,7 +284,6 @@ impl PeerInner {
             let (send, recv) = self.open(slot, lane).await?;
             let mut send = ResetOnDrop(send);
             let mut recv = recv;
-            let trace = trace::current().unwrap_or_else(trace::draw);
             let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
             match frame::write(&mut send.0, deadline_ms, &frame::origin(trace), header, payload).await {
                 Ok(()) => send.0.finish().map_err(|error| self.there.unreachable(error))?,

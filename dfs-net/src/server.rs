@@ -11,11 +11,12 @@ use bytes::Bytes;
 use dfs_common::config::Pacing;
 use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::wire::members::{GuestRequest, GuestResponse};
+use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Hello, Lane};
 use dfs_common::{Error, ErrorCode, Reason, Role, Trace, codec};
 use dfs_crypto::{PeerIdentity, identity_of};
 use dfs_metrics::Count;
-use dfs_tasks::trace;
+use dfs_tasks::{Span, trace};
 use quinn::{Connection, ConnectionError, RecvStream, SendStream, VarInt};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -327,6 +328,9 @@ async fn read_head<'a, S: Service>(
     })
 }
 
+/// A shorter wait in the queue explains no slow request.
+const QUEUE_SPAN_MIN: Duration = Duration::from_millis(1);
+
 async fn request<S: Service>(
     service: &S,
     Caller { peer, lane, protocol }: Caller,
@@ -358,7 +362,11 @@ async fn request<S: Service>(
     let begun = Instant::now();
     let cost = REQUEST_COST + transfer_cost(prefix.size_bytes()) + weight.indirect_cost;
     share.queues.admit(weight.class, weight.session, cost).await;
-    let deadline = prefix.deadline().saturating_sub(begun.elapsed());
+    let queued = begun.elapsed();
+    if trace.sampled || queued >= QUEUE_SPAN_MIN {
+        Span::under(Some(trace), SpanKind::Step, "queue", About::default()).end_as(begun, queued);
+    }
+    let deadline = prefix.deadline().saturating_sub(queued);
     let given_up = send.stopped();
     let work = async {
         let payload = timeout(TRANSFER_TIMEOUT, frame::read_payload(&mut recv, prefix)).await;
@@ -385,7 +393,7 @@ async fn request<S: Service>(
         // A request that was abandoned while it waited must not begin.
         biased;
         _ = given_up => None,
-        done = trace::serve(trace, work) => done,
+        done = trace::serve_for(peer.name, trace, work) => done,
     };
     // The resources are released when the response has been sent.
     if let Some((result, _held)) = done {

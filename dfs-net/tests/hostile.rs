@@ -135,15 +135,18 @@ async fn who_does_not_read_his_answers_fills_no_servers_memory() {
     };
     let greeting = codec::encode(&(hello, Lane::Bulk)).unwrap();
     ask(&greeting).await.read_to_end(1_000).await.unwrap();
-    // Deadline, header length, payload length, trace id, flags and capability length, header.
-    let request = [60_000_u32, 4, 0, 1, 2, 3, 4, 0, 1].map(u32::to_le_bytes).concat();
+    // Deadline, header length, payload length, trace id, span id, flags and capability length,
+    // header.
+    let request = [60_000_u32, 4, 0, 1, 2, 3, 4, 0, 0, 0, 1]
+        .map(u32::to_le_bytes)
+        .concat();
     // No protocol version uses capabilities yet, so a capability is skipped. One that is too long
     // is refused.
     for (length, status) in [(3_u16, 0_u32), (5_000, 1)] {
-        let mut capable = request[..30].to_vec();
+        let mut capable = request[..38].to_vec();
         capable.extend(length.to_le_bytes());
         capable.extend(vec![7; usize::from(length)]);
-        capable.extend(&request[32..]);
+        capable.extend(&request[40..]);
         let answer = ask(&capable).await.read_to_end(5 << 20).await.unwrap();
         assert_eq!(answer[..4], status.to_le_bytes(), "{length} B");
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::namespace::Attributes;
-use dfs_common::{CutEpoch, Error, Layout, SessionId, Timestamp, VolumeId};
+use dfs_common::{CutEpoch, Error, Layout, Owner, SessionId, Timestamp, VolumeId};
 
 use super::acknowledged::Tail;
 use super::dirty::DirtyBuffer;
@@ -249,6 +249,13 @@ impl FileCore {
     /// The length up to which the file has drawn room.
     pub fn drawn_to(&self) -> u64 {
         self.length().max(self.draws.end())
+    }
+
+    pub const fn owner(&self) -> Owner {
+        Owner {
+            uid: self.attributes.uid,
+            gid: self.attributes.gid,
+        }
     }
 
     /// What the group has not counted yet.

@@ -345,6 +345,17 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "Run `dfs keys custodians init --to DIR`, and give the three shares to three people.",
         ],
     ),
+    entry(
+        HealthCode::CertExpires,
+        Health::Degraded,
+        "A certificate will expire",
+        [
+            "A storage node or a mount has failed to renew its certificate for a third of its term, usually 60 days. \
+             It cannot reach the key servers, or they refuse it; its log says which.",
+            "Nothing yet. When the certificate expires, every server refuses that machine.",
+            "On that machine, `dfs cert status` shows when it expires, and `dfs cert renew` shows what is wrong.",
+        ],
+    ),
 ];
 
 /// docs/HEALTH.md
@@ -366,7 +377,7 @@ pub fn document() -> String {
             }
         }
     }
-    text
+    text + &crate::advice::document()
 }
 
 const DOCUMENT_COLUMNS: usize = 100;

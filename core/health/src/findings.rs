@@ -26,6 +26,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.disk(id, node);
     }
     found.key_service(status);
+    found.certificates(status);
     found.environment(status);
     found.notes(status);
     if status.routing.resyncs_paused {
@@ -61,6 +62,17 @@ struct Findings(Vec<Finding>);
 impl Findings {
     fn add(&mut self, code: HealthCode, subject: &str, detail: impl Into<String>, remedy: impl Into<String>) {
         self.0.push(Finding::new(code, subject, detail.into(), remedy.into()));
+    }
+
+    fn certificates(&mut self, status: &ClusterStatus) {
+        for name in &status.expiring {
+            self.add(
+                HealthCode::CertExpires,
+                &name.to_string(),
+                format!("the certificate of {name} is not renewed, and less than a third of its term is left"),
+                "on that machine: dfs cert status, then dfs cert renew",
+            );
+        }
     }
 
     fn key_service(&mut self, status: &ClusterStatus) {

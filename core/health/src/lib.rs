@@ -6,6 +6,7 @@
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod advice;
 mod explain;
 mod finding;
 mod findings;
@@ -13,6 +14,7 @@ mod severity;
 #[cfg(test)]
 mod tests;
 
+pub use advice::advice;
 pub use explain::{Explanation, document, explain, wrap};
 pub use finding::{Finding, PROBLEMS_MAX, problems};
 pub use findings::{chain_list, findings};

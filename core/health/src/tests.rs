@@ -67,6 +67,7 @@ fn healthy() -> ClusterStatus {
         muted: Vec::new(),
         key_servers: Vec::new(),
         lacks_key_service: false,
+        expiring: Vec::new(),
     }
 }
 
@@ -148,6 +149,7 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         HealthCode::KeyServerDown => status.key_servers = vec![(NodeName::new(Role::Keys, 1), None)],
         HealthCode::KeyWrapperFailed => key_server(status).wrapper_fault = Some("no token".into()),
         HealthCode::KeyServiceSoft => key_server(status).wrapper = WrapperKind::File,
+        HealthCode::CertExpires => status.expiring = vec![dfs_common::NodeName::new(dfs_common::Role::Client, 2)],
         HealthCode::NoCustodians => key_server(status).has_custodians = false,
     }
 }

@@ -168,6 +168,25 @@ impl Acl {
         }
     }
 
+    /// The bits that this list gives to any of several users, who have these uids and gids.
+    pub(crate) fn allows_any(
+        &self,
+        is: impl Fn(u32) -> bool,
+        is_in: impl Fn(u32) -> bool,
+        (uid, gid): (u32, u32),
+    ) -> u32 {
+        let mask = self.bits(Tag::Mask).unwrap_or(0o7);
+        let given = self.entries.iter().map(|&(tag, bits)| match tag {
+            Tag::Owner if is(uid) => bits,
+            Tag::User(user) if is(user) => bits & mask,
+            Tag::Group if is_in(gid) => bits & mask,
+            Tag::NamedGroup(group) if is_in(group) => bits & mask,
+            Tag::Others => bits,
+            _ => 0,
+        });
+        given.fold(0, |all, bits| all | bits)
+    }
+
     /// Whether permission bits alone can express this list.
     pub(crate) fn is_minimal(&self) -> bool {
         self.entries.len() == 3

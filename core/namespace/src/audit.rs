@@ -7,7 +7,10 @@ use dfs_audit::{Actor, Record, RecordedPlace};
 use dfs_common::wire::keys::{KeyEvent, list_versions};
 use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
-use dfs_common::{Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalName, SessionId, Timestamp, User};
+use dfs_common::{
+    Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalChange, PrincipalKind, PrincipalName, SessionId,
+    Timestamp, User, VolumeChange, VolumeLimits,
+};
 
 use crate::command::{CommandKind, Denial, HealthCommand, KeyCommand, Outcome};
 
@@ -232,11 +235,9 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             ("issue-token", Some(request.inode), detail)
         }
         CommandKind::RevokeToken { id, .. } => ("revoke-token", None, id.to_string()),
-        CommandKind::SetVolume { directory, limits } => {
-            let limit = |limit: Option<u64>| limit.map_or_else(|| "any".to_owned(), |limit| limit.to_string());
-            let detail = format!("{} bytes, {} inodes", limit(limits.bytes), limit(limits.inodes));
-            ("set-volume", Some(*directory), detail)
-        }
+        CommandKind::SetVolume { directory, limits } => of_volume(*directory, VolumeChange::Limits(*limits)),
+        CommandKind::ChangeVolume { directory, change } => of_volume(*directory, *change),
+        CommandKind::ChangePrincipals { change, .. } => of_principals(change),
         CommandKind::Health(HealthCommand::Mute { code, seconds: 0 }) => ("unmute", None, code.to_string()),
         CommandKind::Health(HealthCommand::Mute { code, seconds }) => ("mute", None, format!("{code} for {seconds} s")),
         CommandKind::SetAudit(settings) => {
@@ -255,6 +256,41 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         _ => return Vec::new(),
     };
     vec![record(action, inode, detail)]
+}
+
+fn of_volume(directory: InodeId, change: VolumeChange) -> (&'static str, Option<InodeId>, String) {
+    let limit = |limit: Option<u64>| limit.map_or_else(|| "any".to_owned(), |limit| limit.to_string());
+    let both = |limits: VolumeLimits| format!("{} bytes, {} inodes", limit(limits.bytes), limit(limits.inodes));
+    let (action, detail) = match change {
+        VolumeChange::Limits(limits) => ("set-volume", both(limits)),
+        VolumeChange::Quota(account, limits) => ("set-quota", format!("{account}: {}", both(limits))),
+        VolumeChange::RecordOpens(true) => ("set-volume", "opens are recorded".to_owned()),
+        VolumeChange::RecordOpens(false) => ("set-volume", "opens are not recorded".to_owned()),
+    };
+    (action, Some(directory), detail)
+}
+
+fn of_principals(change: &PrincipalChange) -> (&'static str, Option<InodeId>, String) {
+    let whole = |user, kind: &PrincipalKind| match kind {
+        PrincipalKind::Person => of_user(user),
+        PrincipalKind::Service => format!("{}, a service", of_user(user)),
+        PrincipalKind::Host(map) => format!(
+            "{}, a host for uids [{}] and gids [{}]",
+            of_user(user),
+            map.uids,
+            map.gids
+        ),
+    };
+    let (action, detail) = match change {
+        PrincipalChange::Add(user, kind) => ("add-user", whole(user, kind)),
+        PrincipalChange::Set(_, user, kind) => ("set-user", whole(user, kind)),
+        PrincipalChange::Remove(_, name) => ("remove-user", name.to_string()),
+        PrincipalChange::AddRole(name) => ("add-role", name.to_string()),
+        PrincipalChange::SetRole(name, standing) => ("set-role", format!("{name}: {}", standing.name())),
+        PrincipalChange::AddGroup(name, gid) => ("add-group", format!("{name}: gid {gid}")),
+        PrincipalChange::SetGroup(name, standing) => ("set-group", format!("{name}: {}", standing.name())),
+    };
+    (action, None, detail)
 }
 
 fn of_keys(event: &KeyEvent) -> (&'static str, Option<InodeId>, String) {

@@ -23,7 +23,7 @@ pub fn change<S: Rows + ?Sized>(
 ) -> OpResult<NamespaceChange> {
     let Some(user) = context.user else {
         let change = ops::apply(&mut Transaction::new(rows, counters, hasher, context), op)?;
-        volumes::account(rows, counters, Cause::of_host(context.session, op))?;
+        volumes::account(rows, counters, Cause::of_host(context.session, context.caller, op))?;
         return Ok(change);
     };
     let checker = Checker::new(&*rows, hasher, context.session, user);

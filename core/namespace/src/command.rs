@@ -5,12 +5,13 @@ pub use dfs_chain::ClusterEvent;
 use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::keys::{KeyEvent, KeyReplacement};
-use dfs_common::wire::meta::{ChangeRequest, NodeAction, Reservation};
+use dfs_common::wire::members::MemberKey;
+use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, NodeAction, Reservation};
 use dfs_common::wire::namespace::{Attributes, NamespaceChange};
 use dfs_common::{
     ChunkId, Error, ErrorCode, HealthCode, Hold, HoldEpoch, InodeId, KekVersion, Level, MetaId, MetaPlace, NodeName,
-    Problem, SessionId, StorageId, Timestamp, Token, TokenId, TokenRequest, TrashId, User, UserId, ValidName, VolumeId,
-    VolumeLimits,
+    PrincipalChange, Problem, SessionId, StorageId, Timestamp, Token, TokenId, TokenRequest, TrashId, User, UserId,
+    ValidName, VolumeChange, VolumeId, VolumeLimits,
 };
 
 use crate::obstacle::{Growing, Obstacle};
@@ -92,7 +93,8 @@ pub enum CommandKind {
     },
     /// Removes these from the trash, for good.
     EmptyTrash(Vec<TrashId>),
-    /// Adds a user. `secret` becomes the key of capabilities if there is none yet.
+    /// Only in logs of format 14, like `SetUser`, `SetVolume` and `Allow`. A log must have the same
+    /// effect whenever it is applied, so these keep their rules.
     AddUser {
         user: User,
         secret: [u8; 32],
@@ -111,7 +113,8 @@ pub enum CommandKind {
         token: Option<TokenId>,
     },
     /// Records a token. `by` is the user who asks (`None`: an administrator), `within` the token
-    /// that it narrows, and `signer` a key to sign with if there is none yet.
+    /// that it narrows, and `signer` a key to sign with if there is none yet (empty if the key
+    /// service signs).
     IssueToken {
         id: TokenId,
         by: Option<UserId>,
@@ -153,6 +156,28 @@ pub enum CommandKind {
     Keys(KeyCommand),
     /// Revokes all certificates that were issued for this name.
     Revoke(NodeName),
+    /// `secret` becomes the key of capabilities if there is none yet.
+    ChangePrincipals {
+        change: PrincipalChange,
+        secret: [u8; 32],
+    },
+    ChangeVolume {
+        directory: InodeId,
+        change: VolumeChange,
+    },
+    AllowOwner(AllowanceRequest),
+    /// Files that were opened for reading, and the number of opens that are not listed.
+    Opened(Vec<Open>),
+}
+
+/// Somebody has read a file, or has got the means to, for the audit trail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Open {
+    pub session: SessionId,
+    pub asker: NodeName,
+    pub inode: InodeId,
+    /// The caller that the mount has stated. `None`: the leader has given out a capability.
+    pub uid: Option<u32>,
 }
 
 /// What the key service changes in the metadata.
@@ -168,6 +193,8 @@ pub enum KeyCommand {
         floor: KekVersion,
     },
     Replace(Vec<KeyReplacement>),
+    /// From now on the key service signs tokens, with this key.
+    SetTokenKey(MemberKey),
 }
 
 /// A request that the leader has refused, for the audit trail.
@@ -208,6 +235,8 @@ impl CommandKind {
                 | Self::RevokeToken { .. }
                 | Self::Revoke(_)
                 | Self::SetVolume { .. }
+                | Self::ChangeVolume { .. }
+                | Self::ChangePrincipals { .. }
                 | Self::Health(HealthCommand::Mute { .. })
         )
     }

@@ -23,6 +23,7 @@ mod locked;
 mod name_hash;
 mod obstacle;
 mod ops;
+mod quotas;
 mod read;
 mod refusal;
 mod rows;

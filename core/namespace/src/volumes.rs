@@ -6,21 +6,32 @@
 //!
 //! Mounts accept writes before the group knows of them. So a session first gets an *allowance*, by
 //! which files may grow. Lengths that it reports use it up. Invariant: usage and allowances
-//! together are within the limit, unless the limit was lowered.
+//! together are within the limit, unless the limit was lowered. The same holds for the quota of
+//! each user and group, except that root may give them files beyond it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{ErrorCode, InodeId, KekVersion, Reason, SessionId, VolumeId, VolumeLimits, VolumeUsage};
+use dfs_common::wire::namespace::{Caller, NamespaceOp};
+use dfs_common::{
+    Account, ErrorCode, InodeId, KekVersion, Owner, Quota, Reason, SessionId, VolumeChange, VolumeId, VolumeLimits,
+    VolumeUsage,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::obstacle::OpResult;
+use crate::quotas::{self, Allowances, Holder};
 use crate::rows::{Body, Counters, InodeRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::need_directory;
 
 /// Beyond what it needs now, a session may get 1/`SHARE` of the remaining free space in advance.
 const SHARE: u64 = 4;
+
+/// With this many allowances in a volume, a session gets no second one. Every change reads them.
+const ALLOWANCES_MAX: usize = 1_024;
+
+/// Volumes whose opens are recorded. Every mount gets their list each second.
+const RECORDED_MAX: usize = 1_024;
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -32,6 +43,16 @@ enum Refusal {
         "volume {0} may have {1} inodes, and has no room for more; remove something, or raise the limit: dfs volume set"
     )]
     TooManyInodes(VolumeId, u64),
+    #[error("{1} may have {2} {3} in volume {0}, and has no room for more; remove something, or see: dfs quota list")]
+    OverQuota(VolumeId, Account, u64, &'static str),
+    #[error("files of {ALLOWANCES_MAX} owners grow in volume {0}; others must wait for that")]
+    TooManyAllowances(VolumeId),
+    #[error("directory {0} is not a volume; see: dfs volume list")]
+    NoVolume(InodeId),
+    #[error("volume {0} was made by a version of dfs without quotas; make a new one, and move the files there")]
+    Uncounted(VolumeId),
+    #[error("opens are recorded in {RECORDED_MAX} volumes, which is the limit")]
+    TooManyRecorded,
     #[error("directory {directory} is in volume {volume}, and volumes are not nested")]
     Nested { directory: InodeId, volume: VolumeId },
     #[error("directory {0} is not empty; make a new one, and move what belongs there")]
@@ -43,8 +64,10 @@ enum Refusal {
 impl Reason for Refusal {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::TooManyBytes(..) | Self::TooManyInodes(..) => ErrorCode::QuotaExceeded,
-            Self::Nested { .. } => ErrorCode::InvalidArgument,
+            Self::TooManyBytes(..) | Self::TooManyInodes(..) | Self::OverQuota(..) => ErrorCode::QuotaExceeded,
+            Self::TooManyAllowances(_) => ErrorCode::Overloaded,
+            Self::Nested { .. } | Self::NoVolume(_) | Self::TooManyRecorded => ErrorCode::InvalidArgument,
+            Self::Uncounted(_) => ErrorCode::NotSupported,
             Self::NotEmpty(_) => ErrorCode::NotEmpty,
             Self::Between(..) => ErrorCode::OtherVolume,
         }
@@ -71,19 +94,47 @@ pub(crate) enum Cause {
 impl Cause {
     /// For a host's session. A user's machine is not trusted to report what was written, so each of
     /// its changes is a [`Cause::Change`].
-    pub(crate) const fn of_host(session: SessionId, op: &NamespaceOp) -> Self {
+    pub(crate) const fn of_host(session: SessionId, caller: Caller, op: &NamespaceOp) -> Self {
         match op {
+            // Otherwise anybody could fill the quota of a group by giving it files.
+            NamespaceOp::SetAttributes { commit, set, .. }
+                if caller.uid != 0 && (commit.is_none() || set.gid.is_some()) =>
+            {
+                Self::Change(session)
+            }
             NamespaceOp::CommitWrite { .. } | NamespaceOp::SetAttributes { .. } => Self::Report(session),
             _ => Self::Change(session),
         }
     }
 }
 
-/// What a command adds to a volume.
+/// What a command adds to a volume or an account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Change {
     bytes: i128,
     inodes: i64,
+}
+
+impl Change {
+    const fn include(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.inodes += other.inodes;
+    }
+
+    fn applied_to(self, usage: VolumeUsage) -> VolumeUsage {
+        VolumeUsage {
+            bytes: u64::try_from(i128::from(usage.bytes) + self.bytes).unwrap_or(0),
+            inodes: usage.inodes.saturating_add_signed(self.inodes),
+        }
+    }
+}
+
+/// The refusal for an account (`None`: the whole volume) that would exceed its limit of bytes.
+const fn too_many_bytes(volume: VolumeId, account: Option<Account>, limit: u64) -> Refusal {
+    match account {
+        None => Refusal::TooManyBytes(volume, limit),
+        Some(account) => Refusal::OverQuota(volume, account, limit, "bytes"),
+    }
 }
 
 /// Takes what the present command has changed into account.
@@ -94,21 +145,23 @@ pub(crate) fn account<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &Co
     if counters.next_volume == VolumeId::FIRST {
         return Ok(());
     }
-    let mut changes: BTreeMap<VolumeId, Change> = BTreeMap::new();
+    let mut changes: BTreeMap<VolumeId, BTreeMap<Owner, Change>> = BTreeMap::new();
     for (key, before, after) in rows.changed(b'i')? {
         for (value, sign) in [(before, -1), (after, 1)] {
             let Some(value) = value else { continue };
             let row: InodeRow = store::decode(&key, &value)?;
             if row.volume != VolumeId::DEFAULT {
-                let change = changes.entry(row.volume).or_default();
-                change.inodes += sign;
-                change.bytes += i128::from(sign) * i128::from(length_of(&row));
+                let change = changes.entry(row.volume).or_default().entry(owner_of(&row));
+                change.or_default().include(Change {
+                    bytes: i128::from(sign) * i128::from(length_of(&row)),
+                    inodes: sign,
+                });
             }
         }
     }
-    for (volume, change) in changes {
-        if change != Change::default() {
-            add(rows, volume, change, cause)?;
+    for (volume, by_owner) in changes {
+        if by_owner.values().any(|change| *change != Change::default()) {
+            add(rows, volume, &by_owner, cause)?;
         }
     }
     Ok(())
@@ -119,6 +172,13 @@ pub(crate) fn kek_floor<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<
     Ok(store::get(rows, &keys::kek_floor(volume))?.unwrap_or(KekVersion(0)))
 }
 
+const fn owner_of(row: &InodeRow) -> Owner {
+    Owner {
+        uid: row.uid,
+        gid: row.gid,
+    }
+}
+
 const fn length_of(row: &InodeRow) -> u64 {
     match row.body {
         Body::Regular { length_bytes, .. } => length_bytes,
@@ -126,92 +186,117 @@ const fn length_of(row: &InodeRow) -> u64 {
     }
 }
 
-fn add<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, volume: VolumeId, change: Change, cause: Cause) -> OpResult<()> {
+fn add<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    volume: VolumeId,
+    by_owner: &BTreeMap<Owner, Change>,
+    cause: Cause,
+) -> OpResult<()> {
     let Some(row) = get(rows, volume)? else { return Ok(()) };
     if rows.get(&keys::inode(row.root))?.is_none() {
         rows.delete(keys::volume(volume));
         rows.delete(keys::usage(volume));
-        return Ok(());
+        quotas::forget(rows, volume)?;
+        return record_opens(rows, (volume, false));
     }
-    let mut usage = usage(rows, volume)?;
-    usage.bytes = u64::try_from(i128::from(usage.bytes) + change.bytes).unwrap_or(0);
-    usage.inodes = usage.inodes.saturating_add_signed(change.inodes);
-    rows.put(keys::usage(volume), store::encode(&usage)?);
-    if let (Cause::Change(session) | Cause::Report(session), Ok(grown)) = (cause, u64::try_from(change.bytes)) {
-        let key = keys::allowance(volume, session);
-        let left = store::get::<u64, _>(rows, &key)?.unwrap_or(0);
-        let uncovered = grown.saturating_sub(left);
-        set_allowance(rows, (volume, session), left.saturating_sub(grown))?;
-        let reserved = usage.bytes.saturating_add(allowances(rows, volume)?);
-        let is_full = row.limits.bytes.is_some_and(|limit| reserved > limit);
-        if uncovered > 0 && is_full && matches!(cause, Cause::Change(_)) {
-            return Err(Refusal::TooManyBytes(volume, row.limits.bytes.unwrap_or(0)).into());
+    let counts_owners = quotas::counts_owners(rows, volume)?;
+    let mut changes: BTreeMap<Option<Account>, Change> = BTreeMap::new();
+    for (owner, &change) in by_owner {
+        let accounts = owner.accounts().into_iter().filter(|_| counts_owners);
+        for account in accounts.map(Some).chain([None]) {
+            changes.entry(account).or_default().include(change);
         }
     }
-    let has_too_many = row.limits.inodes.is_some_and(|limit| usage.inodes > limit);
-    if change.inodes > 0 && has_too_many && matches!(cause, Cause::Change(_)) {
-        return Err(Refusal::TooManyInodes(volume, row.limits.inodes.unwrap_or(0)).into());
+    changes.retain(|_, change| *change != Change::default());
+    let (mut covered, mut allowances) = (Allowances::default(), Allowances::default());
+    let grown = u64::try_from(changes.get(&None).map_or(0, |change| change.bytes));
+    if let (Cause::Change(session) | Cause::Report(session), Ok(grown), false) = (cause, grown, changes.is_empty()) {
+        // A command lets at most one file grow.
+        let owner = by_owner.iter().find(|(_, change)| change.bytes > 0);
+        (covered, allowances) = quotas::draw(rows, (volume, session, owner.map(|(&owner, _)| owner)), grown)?;
+    }
+    for (account, change) in changes {
+        let Quota { limits, usage } = quota(rows, volume, account)?;
+        let usage = change.applied_to(usage);
+        match account {
+            None => rows.put(keys::usage(volume), store::encode(&usage)?),
+            Some(account) => quotas::put(rows, (volume, account), Quota { limits, usage })?,
+        }
+        if !matches!(cause, Cause::Change(_)) {
+            continue;
+        }
+        let reserved = allowances.bytes(account);
+        let is_uncovered = change.bytes > i128::from(covered.bytes(account));
+        if let Some(limit) = limits.bytes
+            && is_uncovered
+            && usage.bytes.saturating_add(reserved) > limit
+        {
+            return Err(too_many_bytes(volume, account, limit).into());
+        }
+        if let Some(limit) = limits.inodes.filter(|&limit| change.inodes > 0 && usage.inodes > limit) {
+            let of_account = |account| Refusal::OverQuota(volume, account, limit, "inodes");
+            return Err(account.map_or(Refusal::TooManyInodes(volume, limit), of_account).into());
+        }
     }
     Ok(())
 }
 
-fn set_allowance<S: Rows + ?Sized>(
-    rows: &mut Overlay<'_, S>,
-    (volume, session): (VolumeId, SessionId),
-    bytes: u64,
-) -> Result<(), StoreError> {
-    let key = keys::allowance(volume, session);
-    if bytes > 0 {
-        rows.put(key, store::encode(&bytes)?);
-    } else if rows.get(&key)?.is_some() {
-        rows.delete(key);
+/// Limits and usage of an account. `None`: of the whole volume.
+pub(crate) fn quota<R: Rows + ?Sized>(
+    rows: &R,
+    volume: VolumeId,
+    account: Option<Account>,
+) -> Result<Quota, StoreError> {
+    match account {
+        Some(account) => quotas::get(rows, volume, account),
+        None => Ok(Quota {
+            limits: get(rows, volume)?.map(|row| row.limits).unwrap_or_default(),
+            usage: usage(rows, volume)?,
+        }),
     }
-    Ok(())
 }
 
-/// The sum over all sessions. Few write to one volume at a time.
-fn allowances<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, volume: VolumeId) -> Result<u64, StoreError> {
-    let (from, to) = keys::allowances(volume);
-    let mut sum = 0_u64;
-    for (key, value) in rows.scan(&from, &to, usize::MAX)? {
-        rows.charge(1);
-        sum = sum.saturating_add(store::decode::<u64>(&key, &value)?);
-    }
-    Ok(sum)
-}
-
-/// Sets a session's allowance to `wanted` bytes, or to less if there is not enough room, but not to
-/// less than `needed`. Without a file that grows in the volume, it can only become smaller. Returns
+/// Sets an allowance to `wanted` bytes, or to less if there is not enough room, but not to less
+/// than `needed`. Without a file of that owner in the volume, it can only become smaller. Returns
 /// the new allowance.
 ///
 /// # Errors
-/// `QuotaExceeded`: the allowance stays as it is.
+/// `QuotaExceeded` and `Overloaded`: the allowance stays as it is.
 pub(crate) fn allow<S: Rows + ?Sized>(
     rows: &mut Overlay<'_, S>,
-    (volume, session): (VolumeId, SessionId),
+    holder: Holder,
     file: Option<InodeId>,
     (needed, wanted): (u64, u64),
 ) -> OpResult<u64> {
-    let own: u64 = store::get(rows, &keys::allowance(volume, session))?.unwrap_or(0);
+    let (volume, session, owner) = holder;
+    let own = quotas::allowance(rows, holder)?;
     let row: Option<InodeRow> = match file {
         Some(file) => InodeRow::get(rows, file)?,
         None => None,
     };
-    let grows = row.is_some_and(|row| row.volume == volume);
+    let grows = row.is_some_and(|row| row.volume == volume && owner.is_none_or(|owner| owner == owner_of(&row)));
     if !grows {
         let left = wanted.max(needed).min(own);
-        set_allowance(rows, (volume, session), left)?;
+        quotas::set_allowance(rows, holder, left)?;
         return Ok(left);
     }
-    let limits = get(rows, volume)?.map(|row| row.limits).unwrap_or_default();
-    let limit = limits.bytes.unwrap_or(u64::MAX);
-    let others = allowances(rows, volume)? - own;
-    let free = limit.saturating_sub(usage(rows, volume)?.bytes.saturating_add(others));
-    if needed > free && needed > own {
-        return Err(Refusal::TooManyBytes(volume, limit).into());
+    let allowances = Allowances::read(rows, volume)?;
+    if own == 0 && allowances.count() >= ALLOWANCES_MAX && allowances.has_any_of(session) {
+        return Err(Refusal::TooManyAllowances(volume).into());
+    }
+    let mut free = u64::MAX;
+    let accounts = owner.into_iter().flat_map(Owner::accounts).map(Some);
+    for account in [None].into_iter().chain(accounts) {
+        let Quota { limits, usage } = quota(rows, volume, account)?;
+        let limit = limits.bytes.unwrap_or(u64::MAX);
+        let others = allowances.bytes(account).saturating_sub(own);
+        free = free.min(limit.saturating_sub(usage.bytes.saturating_add(others)));
+        if needed > free && needed > own {
+            return Err(too_many_bytes(volume, account, limit).into());
+        }
     }
     let extra = wanted.saturating_sub(needed).min(free.saturating_sub(needed) / SHARE);
-    set_allowance(rows, (volume, session), needed + extra)?;
+    quotas::set_allowance(rows, holder, needed + extra)?;
     Ok(needed + extra)
 }
 
@@ -261,6 +346,53 @@ pub(crate) fn set<S: Rows + ?Sized>(
     let root = directory;
     rows.put(keys::volume(volume), store::encode(&VolumeRow { root, limits })?);
     Ok(volume)
+}
+
+/// Carries out what an administrator asks for.
+pub(crate) fn change<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    counters: &mut Counters,
+    (directory, change): (InodeId, VolumeChange),
+) -> OpResult<()> {
+    let volume = need_directory(rows, SessionId::SYSTEM, directory)?.volume;
+    let is_volume = get(rows, volume)?.is_some_and(|known| known.root == directory);
+    match change {
+        VolumeChange::Limits(limits) => {
+            let volume = set(rows, counters, (directory, limits))?;
+            if !is_volume {
+                rows.put(keys::counts_owners(volume), Vec::new());
+            }
+            Ok(())
+        }
+        _ if !is_volume => Err(Refusal::NoVolume(directory).into()),
+        VolumeChange::Quota(..) if !quotas::counts_owners(rows, volume)? => Err(Refusal::Uncounted(volume).into()),
+        VolumeChange::Quota(account, limits) => {
+            let usage = quotas::get(rows, volume, account)?.usage;
+            Ok(quotas::put(rows, (volume, account), Quota { limits, usage })?)
+        }
+        VolumeChange::RecordOpens(wanted) => record_opens(rows, (volume, wanted)),
+    }
+}
+
+/// The volumes whose opens are recorded.
+pub(crate) fn recorded<R: Rows + ?Sized>(rows: &R) -> Result<BTreeSet<VolumeId>, StoreError> {
+    Ok(store::get(rows, &keys::RECORDED)?.unwrap_or_default())
+}
+
+fn record_opens<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, (volume, wanted): (VolumeId, bool)) -> OpResult<()> {
+    let mut all = recorded(rows)?;
+    let has_changed = if wanted {
+        all.insert(volume)
+    } else {
+        all.remove(&volume)
+    };
+    if all.len() > RECORDED_MAX {
+        return Err(Refusal::TooManyRecorded.into());
+    }
+    if has_changed {
+        rows.put(keys::RECORDED.to_vec(), store::encode(&all)?);
+    }
+    Ok(())
 }
 
 /// Nothing is renamed or linked from one volume to another. Programs like mv(1) copy instead.

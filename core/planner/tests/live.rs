@@ -58,6 +58,7 @@ fn cluster(storage: u32, machine: impl Fn(u32) -> u8) -> ClusterStatus {
         panicked: Vec::new(),
         key_servers: Vec::new(),
         lacks_key_service: false,
+        expiring: Vec::new(),
     }
 }
 

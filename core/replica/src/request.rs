@@ -35,6 +35,7 @@ pub const fn target(request: &StorageRequest) -> Option<(ChainId, Epoch)> {
         StorageRequest::CopyBlocks { .. }
         | StorageRequest::ChunkState { .. }
         | StorageRequest::Scrub { .. }
+        | StorageRequest::Observe(_)
         | StorageRequest::ListChunks { .. }
         | StorageRequest::Present(_)
         | StorageRequest::NodeStatus => None,
@@ -162,6 +163,7 @@ impl NeighbourRequest {
             | StorageRequest::CopyBlocks { .. }
             | StorageRequest::ChunkState { .. }
             | StorageRequest::Scrub { .. }
+            | StorageRequest::Observe(_)
             | StorageRequest::ListChunks { .. }
             | StorageRequest::Present(_)
             | StorageRequest::NodeStatus => return None,

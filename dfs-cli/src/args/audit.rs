@@ -46,6 +46,17 @@ pub(crate) enum AuditVerb {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
+    /// Write the records that are new since the last run to a file in a directory, and remove old
+    /// files there (exit code 3 if records were lost in between)
+    Archive {
+        /// On a mount, the files are sealed and replicated like all others
+        directory: PathBuf,
+        /// How long a file is kept, such as 400d [default: for ever]
+        #[arg(long, value_name = "TIME", value_parser = seconds)]
+        keep: Option<u32>,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
     /// Check an exported file; this needs no cluster (exit code 1 if it was changed)
     Verify {
         /// The file that `dfs audit export` wrote

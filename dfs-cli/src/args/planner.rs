@@ -19,7 +19,7 @@ pub(crate) struct RiskArgs {
     /// Print a topology file to start from
     #[arg(long)]
     pub(crate) example: bool,
-    /// CPU load of a node as you have measured it, such as storage-2=85; may be given several times
+    /// Assume this CPU load of a node, such as storage-2=85; may be given several times
     #[arg(long, value_name = "NAME=PERCENT", requires = "live")]
     pub(crate) cpu: Vec<String>,
     #[command(flatten)]
@@ -43,6 +43,14 @@ pub(crate) struct PlanArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PlanVerb {
+    /// Let servers of a development cluster fail under load, and print what was measured
+    Demo {
+        #[command(flatten)]
+        data: super::dev::DataArgs,
+        /// Output format
+        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
+        output: Format,
+    },
     /// Compare the running cluster with the plan, and list what to change (exit code 3 if anything)
     Check {
         #[command(flatten)]

@@ -16,7 +16,8 @@ use crate::config;
 use crate::failure::{Code, Failure, Outcome};
 use crate::output;
 
-pub(super) async fn export(path: &Path, cluster: &ClusterArgs) -> Outcome {
+/// The whole trail, and a signed checkpoint of it.
+pub(super) async fn fetch(cluster: &ClusterArgs) -> Outcome<(Header, Vec<Vec<u8>>)> {
     let loaded = config::find(cluster)?;
     let client = loaded.connect_admin().await?;
     let mut header = checkpoint(&loaded, &client).await?;
@@ -26,6 +27,11 @@ pub(super) async fn export(path: &Path, cluster: &ClusterArgs) -> Outcome {
         .first()
         .ok_or_else(|| Failure::new("there is no audit trail"))?;
     header.start = Segment::read(first)?.start;
+    Ok((header, segments))
+}
+
+pub(super) async fn export(path: &Path, cluster: &ClusterArgs) -> Outcome {
+    let (header, segments) = fetch(cluster).await?;
     let signers = signers(&header)?;
     let written = write(path, &header, &segments).with_context(|| path.display().to_string())?;
     output::line(&format!(
@@ -36,19 +42,25 @@ pub(super) async fn export(path: &Path, cluster: &ClusterArgs) -> Outcome {
     Ok(Code::Ok)
 }
 
-fn write(path: &Path, header: &Header, segments: &[Vec<u8>]) -> anyhow::Result<u64> {
+/// Writes the records from the start of the header to its checkpoint, and returns their number.
+pub(super) fn write(path: &Path, header: &Header, segments: &[Vec<u8>]) -> anyhow::Result<u64> {
     let mut file = BufWriter::new(File::create(path)?);
     file.write_all(header.to_string().as_bytes())?;
     let mut head = header.start.clone();
     for bytes in segments {
-        for record in Segment::read(bytes)?.records() {
+        let segment = Segment::read(bytes)?;
+        for (number, record) in (segment.start.records()..).zip(segment.records()) {
             // The last segment may have records after the checkpoint, which nobody has signed yet.
-            if head.records() < header.checkpoint.records {
+            if (header.start.records()..header.checkpoint.records).contains(&number) {
                 head.push(record);
                 file.write_all(line(&head, record).as_bytes())?;
             }
         }
     }
+    anyhow::ensure!(
+        (head.records(), head.root()) == (header.checkpoint.records, header.checkpoint.root),
+        "records were removed from the trail while it was read; try again"
+    );
     file.into_inner()
         .map_err(std::io::IntoInnerError::into_error)?
         .sync_all()?;

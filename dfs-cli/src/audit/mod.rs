@@ -1,6 +1,7 @@
 //! `dfs audit`: shows the audit trail, exports it, checks an exported one, and keeps checkpoints
 //! outside the cluster.
 
+mod archive;
 mod destination;
 mod export;
 mod paths;
@@ -55,6 +56,11 @@ pub(crate) fn run(verb: &AuditVerb) -> Outcome {
             block_on(show::search(&filter, show))
         }
         AuditVerb::Export { file, cluster } => block_on(export::export(file, cluster)),
+        AuditVerb::Archive {
+            directory,
+            keep,
+            cluster,
+        } => block_on(archive::run(directory, *keep, cluster)),
         AuditVerb::Verify {
             file,
             ca,

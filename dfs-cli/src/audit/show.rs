@@ -197,7 +197,7 @@ fn view(paths: &Paths, number: u64, record: &Record<'_>) -> View {
 fn is_by(actor: &Actor<'_>, wanted: &str) -> bool {
     let host = match actor {
         Actor::Local { host, .. } => host.to_string(),
-        Actor::User(name) => name.to_string(),
+        Actor::User(name) => name.split('/').next().unwrap_or_default().to_owned(),
         _ => String::new(),
     };
     host == wanted || actor.to_string() == wanted

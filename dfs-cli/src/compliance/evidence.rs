@@ -114,7 +114,7 @@ fn records(title: &'static str, shown: &Shown) -> Sheet {
 }
 
 fn access(facts: &Facts) -> Evidence {
-    let disabled = facts.users.iter().filter(|(_, user)| user.disabled).count();
+    let disabled = facts.users.iter().filter(|it| it.user.disabled).count();
     let trusted = trusted(facts);
     let hosts = trusted.iter().filter(|name| name.role == Role::Client).count();
     Evidence {
@@ -138,13 +138,16 @@ fn access(facts: &Facts) -> Evidence {
 }
 
 fn users(facts: &Facts) -> Sheet {
-    let rows = facts.users.iter().map(|(_, user)| {
+    let rows = facts.users.iter().map(|dfs_common::Principal { user, kind, .. }| {
         let roles: Vec<&str> = user.roles.iter().map(PrincipalName::as_str).collect();
         let state = if user.disabled { "disabled" } else { "enabled" };
         vec![
             user.name.to_string(),
             roles.join(", "),
-            user.uid.to_string(),
+            kind.map().map_or_else(
+                || user.uid.to_string(),
+                |map| format!("{}, and as a host {}", user.uid, map.uids),
+            ),
             state.to_owned(),
         ]
     });

@@ -12,7 +12,7 @@ use dfs_common::wire::meta::{ClusterStatus, MetaDamage};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::storage::ScrubReport;
 use dfs_common::{
-    HealthEvent, InodeId, MetaId, NodeName, Policy, PrincipalName, StorageId, Timestamp, TokenInfo, User, UserId,
+    HealthEvent, InodeId, MetaId, NodeName, Policy, Principal, PrincipalName, StorageId, Timestamp, TokenInfo,
 };
 
 use super::history::{History, Numbered, by_actor};
@@ -35,7 +35,7 @@ pub(super) struct Facts {
     pub(super) period: Range<Timestamp>,
     pub(super) trail: Trail,
     pub(super) happened: Happened,
-    pub(super) users: Vec<(UserId, User)>,
+    pub(super) users: Vec<Principal>,
     pub(super) tokens: Vec<TokenInfo>,
     /// Hosts whose mounts are connected now.
     pub(super) mounted: BTreeSet<NodeName>,
@@ -107,7 +107,7 @@ pub(super) async fn gather(loaded: &Loaded, period: Range<Timestamp>) -> Outcome
     let mut records = segments.records()?;
     records.retain(|(number, _)| *number < signed.checkpoint.records);
     let history = History::new(&records, &period);
-    let users = client.users().await?;
+    let users = client.principals().await?.present().cloned().collect::<Vec<_>>();
     let (policy, reviews) = review(&client, &users, &history.lists).await?;
     let happened = happened(&client, &history, &records).await?;
     let trail = Trail {
@@ -199,7 +199,7 @@ async fn shown(
 /// list.
 async fn review(
     client: &AdminClient,
-    users: &[(UserId, User)],
+    users: &[Principal],
     lists: &BTreeSet<InodeId>,
 ) -> Outcome<(Option<Policy>, Reviews)> {
     let volumes = client.volumes().await?.into_iter().map(|volume| volume.root);
@@ -211,8 +211,8 @@ async fn review(
     for some in places.chunks(AUDIT_PATHS_MAX) {
         paths.extend(client.paths_of(some.to_vec()).await?);
     }
-    let enabled = users.iter().filter(|(_, user)| !user.disabled);
-    let about: Vec<Option<PrincipalName>> = enabled.map(|(_, user)| Some(user.name.clone())).collect();
+    let enabled = users.iter().map(|it| &it.user).filter(|user| !user.disabled);
+    let about: Vec<Option<PrincipalName>> = enabled.map(|user| Some(user.name.clone())).collect();
     let about = if about.is_empty() { vec![None] } else { about };
     let all = places
         .iter()

@@ -12,7 +12,8 @@ const ALWAYS: [&str; 13] = [
     "Backups: dfs makes none. Replicas do not protect against a removal, and the trash of a directory only for a time",
     "Connections with an invalid, expired or revoked certificate: only the logs of servers have them. Failed log-ins \
      are among the refused requests, unless they failed at an identity provider",
-    "Reading and writing the content of files: only refusals are recorded",
+    "Reading and writing the content of files: this report has only refusals. In volumes with --record-opens, dfs audit \
+     search shows who has opened a file",
     "Which person acted: a record names the certificate, and for a host's local user the uid that the host states",
     "The past of what is marked as present: users, access lists, tokens, levels and replicas are shown as they were when \
      this report was made",

@@ -84,11 +84,16 @@ impl<'a> History<'a> {
             "open-session" => self.sessions_opened += 1,
             // Tools of administrators have short sessions, which they end themselves.
             "end-session" if is_admin && opener != Some(&record.by) => self.evictions.push(numbered),
-            "end-session" | "fetch-keys" | "renew-certificate" => {}
+            "end-session" | "open" | "get-capability" | "omitted-opens" | "fetch-keys" | "renew-certificate" => {}
             "rotate-keys" | "shred" | "destroy-keys" | "set-custodians" | "recover-keys" => self.keys.push(numbered),
             "set-access" if record.detail.starts_with(INHERITED) => self.inherited.push(numbered),
             "add-user"
             | "set-user"
+            | "remove-user"
+            | "add-role"
+            | "set-role"
+            | "add-group"
+            | "set-group"
             | "set-access"
             | "issue-token"
             | "revoke-token"

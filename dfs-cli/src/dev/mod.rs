@@ -8,6 +8,7 @@
 //! DIR/run/NAME.pid                              its pid and start time, which identify it
 //! ```
 
+mod demo;
 mod down;
 pub(crate) mod known;
 mod layout;
@@ -50,6 +51,10 @@ pub(crate) fn run(verb: &DevVerb) -> Outcome {
         DevVerb::Start { name, data } => up::start_one(&find(data)?, name),
         DevVerb::Down { force, data } => down::run(&find(data)?, (*force).into()),
     }
+}
+
+pub(crate) fn demonstrate(data: &DataArgs, format: crate::args::Format) -> Outcome {
+    demo::run(&find(data)?, format)
 }
 
 /// Finds the development cluster that the arguments select.

@@ -112,7 +112,7 @@ async fn revoke(text: &str, cluster: &ClusterArgs) -> Outcome {
     let client = loaded.connect_admin().await?;
     let name = match (text.parse::<NodeName>(), text.parse::<PrincipalName>()) {
         (Ok(name), _) => name,
-        (_, Ok(user)) => crate::names::find_user(&client, &user).await?.0.into(),
+        (_, Ok(user)) => crate::names::find_user(&client.principals().await?, &user)?.id.into(),
         _ => {
             return Err(Failure::usage(format!(
                 "{text:?} is neither a user nor a name such as client-2"

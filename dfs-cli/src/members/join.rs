@@ -27,7 +27,10 @@ pub(crate) fn node(node: &str, token: &JoinTokenArgs) -> Outcome {
     block_on(invite((Role::Storage, Some(member.id), Some(member.address)), token))
 }
 
-async fn invite((role, number, address): (Role, Option<u64>, Option<SocketAddr>), token: &JoinTokenArgs) -> Outcome {
+pub(crate) async fn invite(
+    (role, number, address): (Role, Option<u64>, Option<SocketAddr>),
+    token: &JoinTokenArgs,
+) -> Outcome {
     let loaded = config::find(&token.cluster)?;
     let mut entrance = Entrance::of(&loaded.config)?;
     let secret = hex::encode(fresh_secret()?);

@@ -2,18 +2,18 @@
 //! a certificate that lasts twelve hours and is not renewed.
 
 use std::fs;
-use std::io::{IsTerminal, Write};
+use std::io::{IsTerminal, Read, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
 use dfs_client::members::check_expiry;
 use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse, LoginChange, MemberKey, Provider};
-use dfs_common::{PrincipalName, Role, UserId};
+use dfs_common::{Principal, PrincipalKind, PrincipalName, Role, UserId};
 use dfs_crypto::Credentials;
 use dfs_crypto::certificate::Applicant;
 use dfs_crypto::term::Renewal;
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
 use super::entrance::{Entrance, prepare};
 use crate::args::{ClusterArgs, HomeArgs, LoginArgs, LoginVerb};
@@ -89,19 +89,36 @@ async fn at_provider(entrance: &Entrance, key: MemberKey) -> Outcome<GuestRespon
 /// Reads one line of standard input. A terminal does not show it.
 fn read_passphrase(prompt: &str) -> Outcome<Confidential> {
     let input = std::io::stdin();
-    let before = input.is_terminal().then(|| tcgetattr(&input)).transpose()?;
-    if let Some(mut quiet) = before.clone() {
-        quiet.local_modes = (quiet.local_modes - LocalModes::ECHO) | LocalModes::ECHONL;
-        tcsetattr(&input, OptionalActions::Flush, &quiet)?;
-        std::io::stderr().write_all(prompt.as_bytes())?;
-    }
-    let line = std::io::stdin().lines().next().transpose();
-    if let Some(before) = before {
-        tcsetattr(&input, OptionalActions::Now, &before)?;
-    }
-    let line = line.context("the passphrase cannot be read")?;
+    let line = if input.is_terminal() {
+        read_unseen(prompt)?
+    } else {
+        input
+            .lines()
+            .next()
+            .transpose()
+            .context("the passphrase cannot be read")?
+    };
     line.map(Confidential)
         .ok_or_else(|| Failure::usage("standard input has no passphrase"))
+}
+
+/// `None`: the user has typed Ctrl-C or Ctrl-D. Ctrl-C ends the line instead of the process, which
+/// would leave the terminal without echo.
+fn read_unseen(prompt: &str) -> Outcome<Option<String>> {
+    let mut input = std::io::stdin();
+    let before = tcgetattr(&input)?;
+    let mut quiet = before.clone();
+    quiet.local_modes = (quiet.local_modes - LocalModes::ECHO - LocalModes::ISIG) | LocalModes::ECHONL;
+    quiet.special_codes[SpecialCodeIndex::VEOL] = before.special_codes[SpecialCodeIndex::VINTR];
+    tcsetattr(&input, OptionalActions::Flush, &quiet)?;
+    // A terminal returns one line, of at most this length.
+    let mut line = [0; 4_096];
+    let read = std::io::stderr()
+        .write_all(prompt.as_bytes())
+        .and_then(|()| input.read(&mut line));
+    tcsetattr(&input, OptionalActions::Now, &before)?;
+    let text = std::str::from_utf8(&line[..read?]).context("the passphrase is not UTF-8")?;
+    Ok(text.strip_suffix('\n').map(str::to_owned))
 }
 
 pub(crate) fn logout(arguments: &HomeArgs) -> Outcome {
@@ -179,7 +196,14 @@ async fn set_login(name: &PrincipalName, change: LoginChange, cluster: &ClusterA
         _ => format!("{name} cannot log in that way any more; to end present log-ins: dfs cert revoke {name}"),
     };
     let client = loaded.connect_admin().await?;
-    let (id, _) = crate::names::find_user(&client, name).await?;
+    let known = client.principals().await?;
+    let Principal { id, kind, .. } = crate::names::find_user(&known, name)?.clone();
+    if kind != PrincipalKind::Person {
+        let noun = kind.noun();
+        return Err(Failure::usage(format!(
+            "{name} is a {noun}, which does not log in; see: dfs {noun} token --help"
+        )));
+    }
     client
         .set_login(id, name.clone(), change)
         .await

@@ -51,6 +51,9 @@ pub(crate) fn run(arguments: &PlanArgs) -> Outcome {
     {
         return check::run(goal, *disk_mttf, *refill, show);
     }
+    if let Some(PlanVerb::Demo { data, output }) = &arguments.verb {
+        return crate::dev::demonstrate(data, *output);
+    }
     let subjects = match &arguments.topology {
         Some(path) => file::read(path)?.subjects(),
         None => Vec::new(),

@@ -1,13 +1,18 @@
 //! `dfs risk`: which node is most likely to bring the system down, and what would stop.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
-use dfs_common::NodeName;
+use dfs_client::AdminClient;
 use dfs_common::wire::meta::ClusterStatus;
+use dfs_common::wire::observe::{Answer, Question};
+use dfs_common::{NodeName, Role};
 use dfs_planner::live::{self, LiveNode, LoadSource};
 use dfs_planner::{EXAMPLE, Loss, Ranked, Share, Stop, Subject, System, rank};
 use serde::Serialize;
+use tokio::task::JoinSet;
 
 use super::advice::{self, Advice};
 use super::text::{WIDTH, add_row, print_wrapped};
@@ -133,14 +138,34 @@ fn of_file(path: &Path) -> Outcome<View> {
 }
 
 fn of_cluster(cluster: &ClusterArgs, cpu: &[String]) -> Outcome<View> {
-    let cpu = cpu.iter().map(|text| measured(text)).collect::<Outcome<_>>()?;
-    let status = runtime::block_on(async {
+    let given: Vec<_> = cpu.iter().map(|text| measured(text)).collect::<Outcome<_>>()?;
+    let (status, loads) = runtime::block_on(async {
         let client = status::connect(cluster).await?;
         let status = client.status().await?;
+        let servers = client
+            .servers()
+            .await
+            .into_iter()
+            .filter(|(name, _)| name.role != Role::Keys);
+        let loads: JoinSet<_> = servers.map(|server| load(client.clone(), server)).collect();
+        let loads = loads.join_all().await;
         client.close().await;
-        Outcome::Ok(status)
+        Outcome::Ok((status, loads))
     })?;
-    of_status(&status, &cpu)
+    of_status(&status, &loads.into_iter().flatten().chain(given).collect())
+}
+
+/// The share of its cores that a server uses during the next second.
+async fn load(client: AdminClient, server: (NodeName, SocketAddr)) -> Option<(NodeName, Share)> {
+    let used = async || match client.observe(server, Question::Cpu).await {
+        Ok(Answer::Cpu { ns_per_core }) => Some((Duration::from_nanos(ns_per_core), Instant::now())),
+        _ => None,
+    };
+    let (before, begun) = used().await?;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let (after, ended) = used().await?;
+    let share = after.checked_sub(before)?.div_duration_f64(ended - begun);
+    Some((server.0, share.min(1.0).try_into().ok()?))
 }
 
 fn of_status(status: &ClusterStatus, cpu: &BTreeMap<NodeName, Share>) -> Outcome<View> {
@@ -167,7 +192,7 @@ fn of_status(status: &ClusterStatus, cpu: &BTreeMap<NodeName, Share>) -> Outcome
     let mut notes = Vec::new();
     if assumed {
         notes.push(
-            "Not known: the CPU load, because servers do not report it. \"50 % ?\" is an assumption; give the load that \
+            "Not known: the CPU load of servers that have not told it. \"50 % ?\" is an assumption; give the load that \
              you have measured with --cpu NAME=PERCENT."
                 .to_owned(),
         );

@@ -52,7 +52,7 @@ impl AdminClient {
             .await
     }
 
-    fn key_service(&self) -> Result<GroupLeader> {
+    pub(super) fn key_service(&self) -> Result<GroupLeader> {
         Ok(self
             .network
             .group(Role::Keys, self.key_servers.iter().copied())
@@ -134,6 +134,13 @@ impl AdminClient {
         self.ask_about_members(MemberRequest::SetProvider(provider))
             .await
             .map(drop)
+    }
+
+    pub(super) async fn sign_token(&self, id: dfs_common::TokenId) -> Result<String> {
+        match self.ask_key_service(&KeyRequest::SignToken(id)).await? {
+            KeyResponse::Token(token) => Ok(token),
+            _ => Err(mismatch("key server")),
+        }
     }
 
     async fn ask_about_members(&self, request: MemberRequest) -> Result<KeyResponse> {

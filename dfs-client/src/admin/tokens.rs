@@ -16,6 +16,14 @@ impl AdminClient {
             .await?
         {
             MetaResponse::TokenIssued(token) => Ok(token),
+            MetaResponse::TokenRecorded(id) => {
+                let signed = self.sign_token(id).await;
+                if signed.is_err() {
+                    // Nobody could use it, but it would count against the giver's limit.
+                    let _ = self.revoke_token(id).await;
+                }
+                signed.map_err(|error| error.context("the key service has not signed the token"))
+            }
             _ => Err(mismatch("metadata server")),
         }
     }

@@ -5,35 +5,28 @@ use std::time::Duration;
 use dfs_common::wire::members::Revoked;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
-use dfs_common::{NodeName, PrincipalName, Result, User, UserId};
+use dfs_common::{NodeName, PrincipalChange, PrincipalName, Principals, Result, UserId};
 use tokio::time::Instant;
 
 use super::{AdminClient, mismatch};
 
 impl AdminClient {
-    /// All users, in the order in which they were added.
-    pub async fn users(&self) -> Result<Vec<(UserId, User)>> {
-        match self.ask_about_users(&MetaRequest::Users).await? {
-            MetaResponse::Users(users) => Ok(users),
+    /// All principals, roles and groups.
+    pub async fn principals(&self) -> Result<Principals> {
+        match self.ask_about_users(&MetaRequest::Principals).await? {
+            MetaResponse::Principals(principals) => Ok(principals),
             _ => Err(mismatch("metadata server")),
         }
     }
 
-    /// # Errors
-    /// `Exists` if there has been a user with this name.
-    pub async fn add_user(&self, user: User) -> Result<UserId> {
-        match self.ask_about_users(&MetaRequest::AddUser(user)).await? {
-            MetaResponse::UserAdded(id) => Ok(id),
+    /// Returns the number of a principal that it has added. One that it has disabled or removed has
+    /// lost all access when this returns.
+    pub async fn change_principals(&self, change: PrincipalChange) -> Result<Option<UserId>> {
+        match self.ask_about_users(&MetaRequest::ChangePrincipals(change)).await? {
+            MetaResponse::UserAdded(id) => Ok(Some(id)),
+            MetaResponse::Administered => Ok(None),
             _ => Err(mismatch("metadata server")),
         }
-    }
-
-    /// Changes everything about a user but the name. If it is disabled, its mounts have lost their
-    /// access when this returns.
-    pub async fn set_user(&self, id: UserId, user: User) -> Result<()> {
-        let what = || format!("a change of user {}", user.name);
-        let request = MetaRequest::SetUser { id, user: user.clone() };
-        self.have_done(&request, Duration::ZERO, &what).await
     }
 
     /// Revokes all certificates of this name. Their mounts have lost their access when this

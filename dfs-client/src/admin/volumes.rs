@@ -1,9 +1,10 @@
 //! Calls about volumes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{InodeId, Result, VolumeInfo, VolumeLimits};
+use dfs_common::{Account, InodeId, Quota, Result, VolumeChange, VolumeId, VolumeInfo};
 
 use super::{AdminClient, mismatch};
 
@@ -15,10 +16,24 @@ impl AdminClient {
         }
     }
 
-    /// Makes an empty directory a volume, or changes the limits of one.
-    pub async fn set_volume(&self, directory: InodeId, limits: VolumeLimits) -> Result<()> {
-        let what = || format!("the limits of volume {directory}");
-        let request = MetaRequest::SetVolume { directory, limits };
+    /// The users and groups that have limits or files in a volume.
+    pub async fn quotas(&self, volume: VolumeId) -> Result<BTreeMap<Account, Quota>> {
+        let mut all = BTreeMap::new();
+        loop {
+            let after = all.keys().next_back().copied();
+            let MetaResponse::Quotas(page) = self.ask_about_users(&MetaRequest::Quotas { volume, after }).await? else {
+                return Err(mismatch("metadata server"));
+            };
+            if page.last().map(|(account, _)| *account) <= after {
+                return Ok(all);
+            }
+            all.extend(page);
+        }
+    }
+
+    pub async fn set_volume(&self, directory: InodeId, change: VolumeChange) -> Result<()> {
+        let what = || format!("a change of the volume at inode {directory}");
+        let request = MetaRequest::SetVolume { directory, change };
         self.have_done(&request, Duration::ZERO, &what).await
     }
 }

@@ -85,6 +85,13 @@ impl Client {
         Ok((attributes, handle, keep))
     }
 
+    /// Has the audit trail record that `caller` opens this file for reading, if its volume asks for
+    /// that. After an error the caller must not get the file.
+    pub async fn report_open(&self, caller: Caller, file: &Attributes) -> Result<()> {
+        let mount = self.mount();
+        mount.session.report_open(caller.uid, file, mount.deadline()).await
+    }
+
     /// Creates a regular file and opens it for reading and writing.
     ///
     /// ```no_run

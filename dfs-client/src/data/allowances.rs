@@ -1,14 +1,14 @@
-//! The allowances of a mount: by how much its files may grow before it reports their lengths.
-//! `draw` says how they are used.
+//! The allowances of a mount: by how much the files of each owner in a volume may grow before it
+//! reports their lengths. `draw` says how they are used.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use dfs_common::{SessionId, VolumeId};
+use dfs_common::{Owner, SessionId, VolumeId};
 use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
-pub(crate) struct Allowances(pub(super) Mutex<BTreeMap<VolumeId, Arc<Allowance>>>);
+pub(crate) struct Allowances(pub(super) Mutex<BTreeMap<(VolumeId, Owner), Arc<Allowance>>>);
 
 #[derive(Debug, Default)]
 pub(super) struct Allowance {

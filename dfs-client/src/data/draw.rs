@@ -4,13 +4,15 @@
 //! growth that it has not heard of yet, and the mount draws on that. When a file's new length is
 //! reported, the group counts it and lowers the allowance by the same amount.
 //!
-//! A request for an allowance states all that the session needs in the volume, which is what its
-//! files have grown by and not reported, so errors do not add up.
+//! There is one for each owner, since users and groups have quotas. A request states all that the
+//! session needs for that owner, with what the files have grown by and not reported, so errors do
+//! not add up.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::{ErrorCode, InodeId, Result, VolumeId};
+use dfs_common::wire::meta::AllowanceRequest;
+use dfs_common::{ErrorCode, InodeId, Owner, Result, VolumeId};
 use tokio::time::Instant;
 
 use super::allowances::{Allowance, State};
@@ -56,9 +58,10 @@ impl Mount {
         if file.volume == VolumeId::DEFAULT {
             return Ok(Drawn(None));
         }
-        let allowance = Arc::clone(self.allowances.0.lock().entry(file.volume).or_default());
         let patience = deadline.min(Instant::now() + PATIENCE);
         loop {
+            let of = (file.volume, file.inner.lock().owner());
+            let allowance = Arc::clone(self.allowances.0.lock().entry(of).or_default());
             if let Some(drawn) = self.try_draw(&allowance, file, (offset, bytes))? {
                 return Ok(drawn);
             }
@@ -78,14 +81,16 @@ impl Mount {
             };
             let wanted = needed.saturating_add(IN_ADVANCE_BYTES);
             let asked = self
-                .ask_for_room(&allowance, (file.volume, Some(file.inode)), (needed, wanted), deadline)
+                .ask_for_room(&allowance, (of, Some(file.inode)), (needed, wanted), deadline)
                 .await;
             drop(turn);
             match asked {
                 Err(full) if full.code == ErrorCode::QuotaExceeded && Instant::now() < patience => {
                     tokio::time::sleep(PAUSE).await;
                 }
-                done => done?,
+                // Another mount has changed the file's owner.
+                Ok(left) if left < needed => self.refresh(file, deadline).await?,
+                done => drop(done?),
             }
         }
     }
@@ -116,36 +121,50 @@ impl Mount {
     }
 
     /// `needed` and `wanted` come on top of what files have drawn. Without a file, this only
-    /// returns room.
+    /// returns room. The result is what is left to draw.
     async fn ask_for_room(
         &self,
         allowance: &Allowance,
-        (volume, file): (VolumeId, Option<InodeId>),
+        ((volume, owner), file): ((VolumeId, Owner), Option<InodeId>),
         (needed, wanted): (u64, u64),
         deadline: Instant,
-    ) -> Result<()> {
+    ) -> Result<u64> {
         let session = self.session.id();
         let before = std::mem::take(&mut allowance.state.lock().left);
         let grown = {
             let files = self.files.lock();
             let in_volume = files.open.values().filter(|file| file.volume == volume);
             in_volume.fold(0_u64, |sum, file| {
-                sum.saturating_add(file.inner.lock().unreported_bytes())
+                let inner = file.inner.lock();
+                sum.saturating_add(if inner.owner() == owner {
+                    inner.unreported_bytes()
+                } else {
+                    0
+                })
             })
         };
-        let bytes = (grown.saturating_add(needed), grown.saturating_add(wanted));
-        let answer = self.session.allow((session, volume), file, bytes, deadline).await;
+        let request = AllowanceRequest {
+            session,
+            volume,
+            owner,
+            file,
+            needed: grown.saturating_add(needed),
+            wanted: grown.saturating_add(wanted),
+        };
+        let answer = self.session.allow(request, deadline).await;
         let mut state = allowance.state.lock();
         match answer {
             Ok(granted) => {
                 state.session = Some(session);
                 (state.granted, state.left) = (granted, granted.saturating_sub(grown));
-                Ok(())
+                Ok(state.left)
             }
             Err(error) => {
                 // After any other error, nobody knows what the group has recorded.
                 if error.code == ErrorCode::QuotaExceeded {
                     state.left = before;
+                } else {
+                    state.granted = state.granted.max(request.wanted);
                 }
                 Err(error)
             }
@@ -155,6 +174,8 @@ impl Mount {
     /// Returns most of the allowances that this mount does not use, since others may need them. To
     /// be called once a second.
     pub(crate) async fn return_allowances(&self) {
+        let is_in_use = |it: &Arc<Allowance>| Arc::strong_count(it) > 1 || it.state.lock().granted > 0;
+        self.allowances.0.lock().retain(|_, it| is_in_use(it));
         let known: Vec<_> = self
             .allowances
             .0
@@ -162,7 +183,7 @@ impl Mount {
             .iter()
             .map(|(id, it)| (*id, Arc::clone(it)))
             .collect();
-        for (volume, allowance) in known {
+        for (of, allowance) in known {
             let drawn = std::mem::take(&mut allowance.state.lock().drawn);
             let State { granted, left, .. } = *allowance.state.lock();
             let enough = if drawn == 0 {
@@ -170,16 +191,16 @@ impl Mount {
             } else {
                 drawn.saturating_mul(2).max(SMALL_BYTES)
             };
-            let is_unused = left > enough.saturating_mul(2) || (granted > 0 && drawn == 0 && left > 0);
+            let is_unused = left > enough.saturating_mul(2) || (granted > 0 && drawn == 0);
             if !is_unused {
                 continue;
             }
             let Ok(_turn) = allowance.asking.try_lock() else {
                 continue;
             };
-            let asked = self.ask_for_room(&allowance, (volume, None), (0, enough), self.deadline());
+            let asked = self.ask_for_room(&allowance, (of, None), (0, enough), self.deadline());
             if let Err(error) = asked.await {
-                tracing::debug!(%volume, %error, "an unused allowance is not returned yet");
+                tracing::debug!(volume = %of.0, %error, "an unused allowance is not returned yet");
             }
         }
     }

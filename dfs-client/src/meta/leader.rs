@@ -37,7 +37,7 @@ const MAX_ATTEMPT: Duration = Duration::from_millis(5_600);
 
 /// Finds the leader and remembers it.
 pub(crate) struct Leader {
-    network: ClientNetwork,
+    pub(super) network: ClientNetwork,
     search: Mutex<LeaderSearch>,
     /// The server that has answered as the leader last, and when.
     heard: Mutex<Option<(MetaId, Instant)>>,
@@ -194,6 +194,18 @@ enum Heard {
 }
 
 impl Leader {
+    /// One attempt, which neither changes the search for the leader nor logs. So work that can wait
+    /// does not disturb that of programs.
+    pub(crate) async fn tell(&self, request: &MetaRequest, deadline: Instant) -> Result<()> {
+        let server = self.search.lock().current().ok_or(Reason::NoServer)?;
+        let time = deadline.saturating_duration_since(Instant::now());
+        match self.network.meta(server, request, time).await? {
+            MetaResponse::NotLeader { .. } => Err(Reason::NotLeader(name(server.0)).into()),
+            MetaResponse::Failed(error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Sends a request to `first`, and while that is silent also to the others. A server that does
     /// not lead only names the leader. The leader makes a change only once, since each has a
     /// number. A request that waits at the server is silent on purpose, so it gets `patience`

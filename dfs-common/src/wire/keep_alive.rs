@@ -1,13 +1,15 @@
 //! How a mount renews its session.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::members::Revoked;
 use crate::chain::RoutingTable;
 use crate::id::{InodeId, KeyRevision, MetaId, RoutingVersion, SessionId};
 use crate::time::Timestamp;
+use crate::volume::VolumeId;
 
 /// Renews a session and reports its open files. The leader keeps these reports only in memory. It
 /// purges an unlinked inode only after every live session has reported to this leader, after the
@@ -69,6 +71,16 @@ pub struct KeepAliveAnswer {
     pub time: Timestamp,
     /// If it has risen, the client fetches its keys again.
     pub keys: KeyRevision,
+    pub notices: Notices,
+}
+
+/// What every mount must know, and what rarely changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notices {
+    /// Volumes in which it reports each open for reading.
+    pub recorded: BTreeSet<VolumeId>,
+    /// Storage nodes that it refuses.
+    pub revoked: Revoked,
 }
 
 /// Interval at which a client renews its session.

@@ -6,11 +6,12 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::members::{MemberEvent, MemberRequest, Validity};
+use super::members::{MemberEvent, MemberKey, MemberRequest, Validity};
 use super::namespace::WrappedKey;
 use crate::error::Error;
 use crate::id::{CertificateIssue, DataId, InodeId, KekVersion, KeyRevision, MetaId, NodeName, SessionId};
 use crate::time::Timestamp;
+use crate::token::TokenId;
 use crate::volume::VolumeId;
 
 /// Most files in one [`KeyServerRequest::Replace`], and in the answer to a
@@ -81,10 +82,13 @@ pub enum KeyRequest {
         purpose: KeyUse,
         to: PublicKey,
     },
+    /// Signs a token that the metadata group has recorded. Every server answers.
+    SignToken(TokenId),
 
     // Administrators.
     /// What this server knows. Every server answers, also without a quorum. Key servers ask too.
     Status,
+    /// Every server answers.
     /// Begins a new version, and retires all earlier ones.
     Rotate(VolumeId),
     /// Erases a file's wrapped key, and retires the version that has wrapped it.
@@ -112,6 +116,8 @@ pub enum KeyRequest {
     },
 
     Member(MemberRequest),
+    /// For administrators.
+    Observe(super::observe::Question),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,6 +127,8 @@ pub enum KeyResponse {
     /// These versions of that volume's KEK will be destroyed.
     Retiring(VolumeId, BTreeSet<KekVersion>),
     Lent(Envelope),
+    /// A JSON Web Token.
+    Token(String),
     Done,
     Consensus {
         body: Vec<u8>,
@@ -134,6 +142,7 @@ pub enum KeyResponse {
     Certificate(String),
     Invited(NodeName),
     Rotating(BTreeSet<VolumeId>),
+    Observed(super::observe::Answer),
 }
 
 /// The KEKs of one volume.
@@ -234,7 +243,13 @@ pub struct Progress {
 /// What a key server asks of the metadata leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyServerRequest {
-    Report(KeyReport),
+    /// With the public key with which the key service signs tokens.
+    Report(KeyReport, MemberKey),
+    /// What a token says that `asker` wants to have signed.
+    Claims {
+        asker: NodeName,
+        token: TokenId,
+    },
     /// Whether `asker` may have these keys. The audit trail records the answer.
     Permit {
         asker: NodeName,
@@ -277,6 +292,8 @@ pub enum KeyServerRequest {
 pub enum KeyServerAnswer {
     Done,
     Announced(Announcement),
+    /// As JSON.
+    Claims(String),
     /// Its session and label.
     Behind(Option<(SessionId, String)>),
     Files {

@@ -8,16 +8,18 @@ use serde::{Deserialize, Serialize};
 use super::audit::{AuditAnswer, AuditRequest};
 pub use super::awaited::{AwaitedAnswer, AwaitedLock, MAX_BEHIND, WaitId};
 pub use super::change::{ChangeAnswer, ChangeRequest, Shown};
-use super::health::{HealthEvents, HealthRequest, Muted, StandsAside};
+use super::health::{HealthEvents, HealthRequest};
 use super::hold::{HeldDirectory, HoldRequest};
-pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, PANIC_BYTES_MAX, Panics};
-use super::keys::{KeyReport, KeyServerAnswer, KeyServerRequest};
+pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, Notices, PANIC_BYTES_MAX, Panics};
+use super::keys::{KeyServerAnswer, KeyServerRequest};
 use super::lease::{LeaseKind, LeasedAnswer, LeasedRequest, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
 pub use super::live_sessions::LiveSessions;
 use super::members::Revoked;
 use super::namespace::{NamespaceAnswer, NamespaceChange, NamespaceRead};
+use super::observe;
+pub use super::status::*;
 use super::trash::TrashEntry;
-use crate::access::{Capability, User, UserId};
+use crate::access::{Capability, UserId};
 use crate::chain::{MetaPlace, Rest, RoutingTable};
 use crate::conflict::{ConflictEntry, ConflictId, Divergence, Resolution, Verdict};
 use crate::errno::Scarce;
@@ -26,12 +28,14 @@ use crate::id::{
     ChainId, ChunkId, DataId, Epoch, Hold, HoldEpoch, Incarnation, InodeId, MetaId, NodeName, RoutingVersion,
     SessionId, StorageId, StoreId,
 };
+use crate::id_map::MappedHost;
 use crate::level::Level;
 use crate::name::ValidName;
+use crate::principal::{PrincipalChange, Principals};
 use crate::time::Timestamp;
 use crate::token::{TokenId, TokenInfo, TokenRequest};
 use crate::trash::TrashId;
-use crate::volume::{VolumeId, VolumeInfo, VolumeLimits};
+use crate::volume::{Account, Owner, Quota, VolumeChange, VolumeId, VolumeInfo};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaRequest {
@@ -203,31 +207,15 @@ pub enum MetaRequest {
     Tokens,
     /// The public keys with which anybody can verify tokens, as a JSON Web Key Set.
     TokenKeys,
-    /// Asks for an allowance: by how much files in a volume may grow before the session reports
-    /// their lengths. It replaces the one that the session has.
-    Allow {
-        session: SessionId,
-        volume: VolumeId,
-        /// One of the files that grow there. Without one, the allowance can only become smaller.
-        file: Option<InodeId>,
-        /// With less, the request fails.
-        needed: u64,
-        wanted: u64,
-    },
-    /// Makes an empty directory a volume, or changes the limits of one.
+    Allow(AllowanceRequest),
     SetVolume {
         directory: InodeId,
-        limits: VolumeLimits,
+        change: VolumeChange,
     },
     Volumes,
-    /// The users of the cluster.
-    Users,
-    AddUser(User),
-    /// Changes everything about a user but the name. Ends the user's sessions if it is disabled.
-    SetUser {
-        id: UserId,
-        user: User,
-    },
+    Principals,
+    /// Ends the sessions of a principal that it disables or removes.
+    ChangePrincipals(PrincipalChange),
     Audit(AuditRequest),
     Health(HealthRequest),
     /// Which inode points to each of these data ids, at most [`crate::units::DATA_OWNERS_MAX`].
@@ -236,6 +224,38 @@ pub enum MetaRequest {
     /// Revokes all certificates that were issued for this name, and ends their sessions.
     Revoke(NodeName),
     Revoked,
+    /// The accounts after `after` that have limits or files in the volume.
+    Quotas {
+        volume: VolumeId,
+        after: Option<Account>,
+    },
+    /// A caller with this uid opens a file for reading, in a volume whose opens are recorded.
+    Opens {
+        session: SessionId,
+        inode: InodeId,
+        uid: u32,
+    },
+    /// Every server answers, leader or not.
+    Observe(observe::Question),
+    Report {
+        session: SessionId,
+        report: Box<observe::MountReport>,
+    },
+}
+
+/// Asks for an allowance: by how much the files of one owner in a volume may grow before the
+/// session reports their lengths. It replaces the one that the session has for that owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AllowanceRequest {
+    pub session: SessionId,
+    pub volume: VolumeId,
+    pub owner: Owner,
+    /// One of the files that grow. Without one, or if it has another owner by now, the allowance
+    /// can only become smaller.
+    pub file: Option<InodeId>,
+    /// With less, the request fails.
+    pub needed: u64,
+    pub wanted: u64,
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -274,6 +294,9 @@ pub enum MetaResponse {
         time: Timestamp,
         /// Where the mount begins: the directory of its token, or the root.
         root: InodeId,
+        /// `None`: the mount shows uids and gids as they are.
+        host: Option<Box<MappedHost>>,
+        notices: Notices,
     },
     SessionClosed,
     KeepAlive(KeepAliveAnswer),
@@ -337,13 +360,18 @@ pub enum MetaResponse {
     TokenKeys(String),
     Allowed(u64),
     Volumes(Vec<VolumeInfo>),
-    Users(Vec<(UserId, User)>),
+    Principals(Principals),
     UserAdded(UserId),
     Audit(AuditAnswer),
     HealthEvents(HealthEvents),
     DataOwners(Vec<Option<InodeId>>),
     Keys(KeyServerAnswer),
     Revoked(Revoked),
+    /// An empty list ends it.
+    Quotas(Vec<(Account, Quota)>),
+    /// The token is recorded, and the key service signs it.
+    TokenRecorded(TokenId),
+    Observed(observe::Answer),
 }
 
 impl MetaResponse {
@@ -487,14 +515,6 @@ pub struct MetaDamage {
     pub what: String,
 }
 
-/// Number of chunks on a node's disk that are damaged now.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DamageCount {
-    pub open: u64,
-    /// Damaged chunks of which no node has a sound copy.
-    pub lost: u64,
-}
-
 /// A neighbour that does not answer. The reporting node has kept asking, and received the last
 /// answer `ms` ago.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -537,145 +557,4 @@ pub struct HeartbeatAnswer {
     pub sessions: Option<LiveSessions>,
     /// The group's time, by which certificates expire.
     pub time: Timestamp,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ResyncProgress {
-    pub chain: ChainId,
-    pub epoch: Epoch,
-    pub to: StorageId,
-    pub chunks_done: u64,
-    pub chunks_total: u64,
-    pub bytes_done: u64,
-    pub bytes_total: u64,
-}
-
-/// The output of `dfs status`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterStatus {
-    pub cluster: crate::id::ClusterId,
-    pub leader: Option<MetaId>,
-    pub term: u64,
-    pub log_index: u64,
-    /// The metadata servers.
-    pub meta: BTreeMap<MetaId, MetaStatus>,
-    pub storage: BTreeMap<StorageId, StorageStatus>,
-    pub routing: RoutingTable,
-    pub resyncs: Vec<ResyncProgress>,
-    pub sessions: u64,
-    pub inodes: u64,
-    /// Unlinked inodes whose chunks have not been removed yet.
-    pub orphans: u64,
-    /// Metadata servers and clients whose clock is wrong; at most [`WRONG_CLOCKS_MAX`].
-    pub clocks: Vec<WrongClock>,
-    /// Processes whose configuration has an address that a metadata server no longer uses; at most
-    /// [`OLD_ADDRESSES_MAX`].
-    pub old_addresses: Vec<OldAddress>,
-    /// Mounts that keep files which were removed long ago; at most [`KEEPERS_MAX`].
-    pub keepers: Vec<Keeper>,
-    /// Servers whose port another program uses for TCP, so that other processes notice their death
-    /// late.
-    pub ports_taken: Vec<(NodeName, SocketAddr)>,
-    /// Servers and mounts that have panicked; at most [`PANICKED_MAX`].
-    pub panicked: Vec<Panicked>,
-    /// Codes whose findings are muted at present.
-    pub muted: Vec<Muted>,
-    /// The last report of each key server. `None`: it has been silent for some seconds. A new
-    /// leader leaves out those that it has not heard from yet.
-    pub key_servers: Vec<(NodeName, Option<KeyReport>)>,
-    /// For some seconds, no key server has reported that it serves.
-    pub lacks_key_service: bool,
-}
-
-/// Most processes with panics in one status.
-pub const PANICKED_MAX: usize = 100;
-
-/// Panics of one process.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Panicked {
-    /// For people: a server's name, or a mount's label.
-    pub whose: String,
-    pub panics: Panics,
-}
-
-/// Most wrong clocks in one status.
-pub const WRONG_CLOCKS_MAX: usize = 100;
-
-/// Most keepers of removed files in one status.
-pub const KEEPERS_MAX: usize = 100;
-
-/// A mount that has a removed file open, or does not report what it has open.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Keeper {
-    /// The mount's label.
-    pub whose: String,
-    /// One of the removed files.
-    pub inode: InodeId,
-}
-
-/// Most old addresses in one status.
-pub const OLD_ADDRESSES_MAX: usize = 100;
-
-/// A configuration with an address that a metadata server no longer uses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OldAddress {
-    /// For people: a server's name, or a mount's label.
-    pub whose: String,
-    pub server: MetaId,
-}
-
-/// A clock that is far from the group's time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WrongClock {
-    /// For people: a server's name, or a mount's label.
-    pub whose: String,
-    pub ahead_ms: i64,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MetaStatus {
-    pub address: SocketAddr,
-    pub matched_log_index: Option<u64>,
-    pub alive: bool,
-    /// Room on its disk. `None` until the server has reported it to the leader.
-    pub room: Option<DiskRoom>,
-}
-
-/// Room on the disk of a metadata server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskRoom {
-    pub total_bytes: u64,
-    pub free_bytes: u64,
-    /// With less than this free, the server refuses, while it leads, all changes that take up room.
-    pub kept_bytes: u64,
-}
-
-impl DiskRoom {
-    #[must_use]
-    pub const fn is_short(&self) -> bool {
-        self.free_bytes < self.kept_bytes
-    }
-
-    /// Whether free space is getting close to [`Self::kept_bytes`].
-    #[must_use]
-    pub const fn is_low(&self) -> bool {
-        self.free_bytes < self.kept_bytes + self.kept_bytes / 2
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StorageStatus {
-    pub address: SocketAddr,
-    pub alive: bool,
-    pub total_bytes: u64,
-    pub used_bytes: u64,
-    pub fault: Option<String>,
-    /// Why the node stands aside, if it does. It is taken back automatically.
-    pub aside: Option<StandsAside>,
-    /// The resource that its disk calls have just run out of.
-    pub short: Option<Scarce>,
-    pub damage: DamageCount,
-    /// Chains whose only complete copy is on a former disk of this node. The node came back with
-    /// another disk, so these chains do not accept it.
-    pub replaced: Vec<ChainId>,
 }

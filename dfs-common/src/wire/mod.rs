@@ -20,6 +20,8 @@ mod live_sessions;
 pub mod members;
 pub mod meta;
 pub mod namespace;
+pub mod observe;
+mod status;
 pub mod storage;
 pub mod trash;
 
@@ -30,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 24;
+pub const PROTOCOL_VERSION: u32 = 26;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

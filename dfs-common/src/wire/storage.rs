@@ -218,6 +218,8 @@ pub enum StorageRequest {
 
     /// Presents capabilities of a user, for the requests that follow.
     Present(Vec<Capability>),
+    /// For administrators.
+    Observe(super::observe::Question),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -438,6 +440,7 @@ pub enum StorageResponse {
     Scrub(ScrubReport),
     Failed(Error),
     Presented,
+    Observed(super::observe::Answer),
 }
 
 /// Progress and findings of a node's scrub.

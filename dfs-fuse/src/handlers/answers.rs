@@ -9,8 +9,9 @@ use dfs_common::{FileHandleId, InodeId, ValidName};
 use fuser::{Errno, FileHandle, Generation, ReplyAttr, ReplyCreate, ReplyEntry};
 use parking_lot::Mutex;
 
-use crate::convert::{self, file_attr};
+use crate::convert;
 use crate::directory::Directories;
+use crate::ids::Ids;
 use crate::moved::{self, Place, ShownNames, Verdict};
 use crate::privileges::PrivilegedFiles;
 use crate::stat::StatReply;
@@ -35,6 +36,7 @@ pub(crate) enum Asker {
 #[derive(Clone, Debug)]
 pub(super) struct Answers {
     pub(super) client: Client,
+    pub(super) ids: Ids,
     pub(super) directories: Arc<Directories>,
     pub(super) privileged: Arc<PrivilegedFiles>,
     pub(super) names: Arc<Mutex<ShownNames>>,
@@ -43,6 +45,7 @@ pub(super) struct Answers {
 impl Answers {
     pub(super) fn new(client: Client) -> Self {
         Self {
+            ids: Ids::new(client.mapped_host()),
             client,
             directories: Arc::default(),
             privileged: Arc::default(),
@@ -58,7 +61,7 @@ impl Answers {
     fn send_entry(&self, reply: ReplyEntry, place: Place<'_>, attributes: &Attributes) {
         self.note(attributes);
         self.show(Some(place), attributes, |ttl| {
-            reply.entry(&ttl, &file_attr(attributes), GENERATION);
+            reply.entry(&ttl, &self.ids.attr(attributes), GENERATION);
         });
     }
 
@@ -89,30 +92,30 @@ impl Answers {
     /// Answers with an entry that the kernel must look up again.
     pub(super) fn entry_once(&self, reply: ReplyEntry, attributes: &Attributes) {
         self.note(attributes);
-        reply.entry(&OVERRIDES, &file_attr(attributes), GENERATION);
+        reply.entry(&OVERRIDES, &self.ids.attr(attributes), GENERATION);
     }
 
     pub(super) fn attributes(&self, reply: StatReply, asker: Asker, attributes: &Attributes) {
         if asker == Asker::PageCache {
             let mut for_pages = attributes.clone();
             if self.client.answers_for_pages(&mut for_pages) {
-                return reply.send(&Duration::ZERO, &for_pages, &file_attr(&for_pages));
+                return reply.send(&Duration::ZERO, &for_pages, &self.ids.attr(&for_pages));
             }
         }
         self.note(attributes);
         if asker == Asker::PageCache && convert::is_sparse(attributes) {
             // The page cache does not need to know how much space the file uses.
-            return reply.send(&Duration::ZERO, attributes, &file_attr(attributes));
+            return reply.send(&Duration::ZERO, attributes, &self.ids.attr(attributes));
         }
         self.show(None, attributes, |ttl| {
-            reply.send(&ttl, attributes, &file_attr(attributes));
+            reply.send(&ttl, attributes, &self.ids.attr(attributes));
         });
     }
 
     /// Answers `setattr`.
     pub(super) fn changed(&self, reply: ReplyAttr, attributes: &Attributes) {
         self.note(attributes);
-        reply.attr(&OVERRIDES, &file_attr(attributes));
+        reply.attr(&OVERRIDES, &self.ids.attr(attributes));
     }
 
     /// Answers `create` and `tmpfile`.
@@ -126,7 +129,7 @@ impl Answers {
             Ok((attributes, handle)) => {
                 self.note(&attributes);
                 let (handle, flags) = (FileHandle(handle.get()), convert::handle_flags(mode));
-                reply.created(&OVERRIDES, &file_attr(&attributes), GENERATION, handle, flags);
+                reply.created(&OVERRIDES, &self.ids.attr(&attributes), GENERATION, handle, flags);
             }
             Err(errno) => reply.error(errno),
         }

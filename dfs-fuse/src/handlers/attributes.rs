@@ -11,7 +11,6 @@ use fuser::{AccessFlags, ReplyAttr, ReplyEmpty, ReplyStatfs, Request};
 use super::{Asker, Handlers};
 use crate::convert::{self, attr_with_room};
 use crate::operation::Operation;
-use crate::ownership;
 use crate::privileges::SetIdBits;
 use crate::requests::Subject;
 use crate::stat::StatReply;
@@ -35,6 +34,7 @@ impl Handlers {
         Count::CacheMisses.add(1);
         let subject = Subject::reading(request, Operation::Getattr, inode);
         let (answers, directories) = (self.answers.clone(), Arc::clone(&self.answers.directories));
+        let ids = answers.ids.clone();
         let work = async move {
             let attributes = match known {
                 Some(attributes) => attributes,
@@ -47,7 +47,7 @@ impl Handlers {
                 client.drop_outdated_pages(&attributes).await;
             }
             let room = if needs_room(&attributes) {
-                Some(attr_with_room(&client, &attributes).await)
+                Some(attr_with_room(&client, &attributes, ids.attr(&attributes)).await)
             } else {
                 None
             };
@@ -78,15 +78,14 @@ impl Handlers {
     ) {
         let client = self.client.clone();
         let (privileged, answers) = (Arc::clone(&self.answers.privileged), self.answers.clone());
-        let caller = convert::caller(request);
-        let thread = request.pid();
+        let caller = self.answers.ids.caller(request);
+        let (ids, thread) = (answers.ids.clone(), request.pid());
         let owner_changes = set.uid.is_some() || set.gid.is_some();
         let subject = Subject::changing(request, Operation::Setattr, inode);
         let work = async move {
             if owner_changes || (set.mode.is_some() && caller.uid != 0) {
                 let present = client.attributes(inode).await?;
-                ownership::check(&present, (caller, thread), &set)?;
-                (set.uid, set.gid) = convert::owner_there(&present, (set.uid, set.gid));
+                ids.prepare(&present, (caller, thread), &mut set)?;
             }
             // With FUSE_HANDLE_KILLPRIV_V2 the file system must clear setuid and setgid itself. The
             // group does that with every change of owner, and with a truncation by another user

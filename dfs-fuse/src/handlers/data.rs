@@ -8,7 +8,6 @@ use dfs_metrics::Count;
 use fuser::{Errno, LockOwner, ReplyData, ReplyEmpty, ReplyLseek, ReplyWrite, Request, WriteFlags};
 
 use super::Handlers;
-use crate::convert;
 use crate::operation::Operation;
 use crate::privileges::remove_capability;
 use crate::requests::Subject;
@@ -25,7 +24,7 @@ impl Handlers {
         reply: ReplyData,
     ) {
         let client = self.client.clone();
-        let subject = Subject::reading(request, Operation::Read, inode);
+        let subject = Subject::reading(request, Operation::Read, inode).of_bytes(size);
         let times = self.times;
         let work = async move {
             if !transfer.has(libc::O_NOATIME) {
@@ -64,9 +63,9 @@ impl Handlers {
         }
         let drops_privileges = by_user && self.answers.privileged.contains(inode);
         let privileged = Arc::clone(&self.answers.privileged);
-        let caller = convert::caller(request);
+        let caller = self.answers.ids.caller(request);
         let ends_capability = privileged.ends_capability(handle);
-        let subject = Subject::changing(request, Operation::Write, inode);
+        let subject = Subject::changing(request, Operation::Write, inode).of_bytes(data.len() as u32);
         let work = async move {
             if drops_privileges {
                 privileged.clear(&client, inode, (caller, subject.thread())).await?;
@@ -159,7 +158,7 @@ impl Handlers {
             Allocation::Grow
         };
         let (client, privileged) = (self.client.clone(), Arc::clone(&self.answers.privileged));
-        let caller = convert::caller(request);
+        let caller = self.answers.ids.caller(request);
         let drops_privileges = caller.uid != 0 && privileged.contains(inode);
         let subject = Subject::changing(request, Operation::Fallocate, inode);
         let work = async move {

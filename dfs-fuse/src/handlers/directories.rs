@@ -12,15 +12,25 @@ use fuser::{
 
 use super::Handlers;
 use super::answers::{GENERATION, may_keep};
-use crate::convert::{self, file_attr};
+use crate::convert;
 use crate::directory::Directories;
+use crate::ids::check_squashed;
 use crate::operation::Operation;
 use crate::requests::Subject;
 
 impl Handlers {
-    pub(crate) fn opendir(&self, inode: InodeId, reply: ReplyOpen) {
-        let handle = self.answers.directories.open(&self.client, inode);
-        reply.opened(handle, FopenFlags::empty());
+    pub(crate) fn opendir(&self, request: &Request, inode: InodeId, reply: ReplyOpen) {
+        let caller = self.answers.ids.caller(request);
+        if !self.answers.ids.is_squashed(caller) {
+            return reply.opened(self.answers.directories.open(&self.client, inode), FopenFlags::empty());
+        }
+        let (client, answers) = (self.client.clone(), self.answers.clone());
+        let subject = Subject::reading(request, Operation::Access, inode);
+        let work = async move { check_squashed(caller, &client.attributes(inode).await?, 4) };
+        self.requests.serve(subject, work, move |result| match result {
+            Ok(()) => reply.opened(answers.directories.open(&answers.client, inode), FopenFlags::empty()),
+            Err(errno) => reply.error(errno),
+        });
     }
 
     pub(crate) fn readdir(
@@ -102,7 +112,7 @@ impl Handlers {
                         entry.cookie,
                         OsStr::from_bytes(name.as_bytes()),
                         &ttl,
-                        &file_attr(attributes),
+                        &answers.ids.attr(attributes),
                         GENERATION,
                     ) {
                         break;

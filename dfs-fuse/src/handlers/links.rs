@@ -30,7 +30,7 @@ impl Handlers {
         }
         let name = match convert::name(name) {
             Ok(name) => name,
-            Err(error) => return reply.error(convert::errno(&error)),
+            Err(error) => return reply.error(self.requests.refuse(subject, error)),
         };
         if let Some(known) = client.known_entry(parent, &name) {
             Count::CacheHits.add(1);
@@ -126,7 +126,7 @@ impl Handlers {
 
     pub(crate) fn link(&self, request: &Request, inode: InodeId, (parent, name): RequestedPlace, reply: ReplyEntry) {
         let (client, answers) = (self.client.clone(), self.answers.clone());
-        let caller = convert::caller(request);
+        let caller = self.answers.ids.caller(request);
         let subject = Subject::changing(request, Operation::Link, inode);
         let names = Arc::clone(&answers.names);
         let work = async move {
@@ -142,7 +142,7 @@ impl Handlers {
     }
 
     pub(crate) fn unlink(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
-        let (client, caller) = (self.client.clone(), convert::caller(request));
+        let (client, caller) = (self.client.clone(), self.answers.ids.caller(request));
         let subject = Subject::changing(request, Operation::Unlink, parent);
         self.forget_name(parent, &name);
         let work = async move { client.unlink(caller, parent, &name?).await };
@@ -150,7 +150,7 @@ impl Handlers {
     }
 
     pub(crate) fn rmdir(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
-        let (client, caller) = (self.client.clone(), convert::caller(request));
+        let (client, caller) = (self.client.clone(), self.answers.ids.caller(request));
         let subject = Subject::changing(request, Operation::Rmdir, parent);
         self.forget_name(parent, &name);
         let work = async move { client.rmdir(caller, parent, &name?).await };
@@ -171,7 +171,7 @@ impl Handlers {
         flags: RenameFlags,
         reply: ReplyEmpty,
     ) {
-        let (client, caller) = (self.client.clone(), convert::caller(request));
+        let (client, caller) = (self.client.clone(), self.answers.ids.caller(request));
         let subject = Subject::changing(request, Operation::Rename, parent);
         let names = Arc::clone(&self.answers.names);
         names.lock().looked_up(subject.thread());

@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 
 use crate::access_times::AccessTimes;
 use crate::capabilities::AccessLists;
-use crate::convert;
+use crate::ids::Ids;
 use crate::requests::{Requests, Subject};
 
 use answers::Answers;
@@ -48,6 +48,10 @@ impl Handlers {
         }
     }
 
+    pub(crate) const fn ids(&self) -> &Ids {
+        &self.answers.ids
+    }
+
     /// Serves a request that is answered with a directory entry for the kernel's cache.
     fn serve_entry<W>(
         &self,
@@ -60,7 +64,7 @@ impl Handlers {
     {
         let name = match name {
             Ok(name) => name,
-            Err(error) => return reply.error(convert::errno(&error)),
+            Err(error) => return reply.error(self.requests.refuse(subject, error)),
         };
         let (answers, work) = (self.answers.clone(), work(name.clone()));
         self.requests.serve(subject, work, move |result| match result {

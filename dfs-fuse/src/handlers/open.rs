@@ -9,6 +9,7 @@ use fuser::{Errno, FileHandle, FopenFlags, OpenAccMode, OpenFlags, ReplyCreate, 
 
 use super::Handlers;
 use crate::convert::{self, Creation};
+use crate::ids::check_squashed;
 use crate::operation::Operation;
 use crate::privileges::SetIdBits;
 use crate::requests::Subject;
@@ -25,7 +26,8 @@ impl Handlers {
         let client = self.client.clone();
         let (late, late_locks) = (self.client.clone(), self.client.clone());
         let privileged = Arc::clone(&self.answers.privileged);
-        let caller = convert::caller(request);
+        let caller = self.answers.ids.caller(request);
+        let is_squashed = self.answers.ids.is_squashed(caller);
         let (mode, times) = (convert::open_mode(flags), self.times);
         let subject = if mode.truncate {
             Subject::changing(request, Operation::Open, inode)
@@ -36,7 +38,16 @@ impl Handlers {
             if mode.truncate && flags.acc_mode() == OpenAccMode::O_RDONLY {
                 client.check_not_running_here(inode).await?;
             }
+            if is_squashed {
+                check_squashed(caller, &client.attributes(inode).await?, wanted_bits(mode))?;
+            }
             let (attributes, handle, keep_cache) = client.open(inode, mode).await?;
+            if mode.read
+                && let Err(error) = client.report_open(caller, &attributes).await
+            {
+                let _ = client.release(handle);
+                return Err(error);
+            }
             privileged.opened(&attributes, mode, handle);
             if set_id_bits == SetIdBits::Clear
                 && privileged.contains(inode)
@@ -80,7 +91,12 @@ impl Handlers {
         let (client, late, answers) = (self.client.clone(), self.client.clone(), self.answers.clone());
         let name = match name {
             Ok(name) => name,
-            Err(error) => return reply.error(convert::errno(&error)),
+            Err(error) => {
+                return reply.error(
+                    self.requests
+                        .refuse(Subject::reading(request, Operation::Create, parent), error),
+                );
+            }
         };
         let if_exists = if flags & libc::O_EXCL == 0 {
             IfExists::Open
@@ -139,6 +155,11 @@ impl Handlers {
     }
 }
 
+/// The permission bits that an open needs.
+fn wanted_bits(mode: OpenMode) -> u32 {
+    u32::from(mode.read && !mode.execute) << 2 | u32::from(mode.write || mode.truncate) << 1 | u32::from(mode.execute)
+}
+
 /// Turns the handle that `create` returned (read and write) into the one that the caller asked for.
 /// For appending and direct I/O the file is opened again. With `O_TRUNC` the file is truncated if
 /// somebody else created and filled it in between.
@@ -163,6 +184,10 @@ async fn reopen(
     handle: FileHandleId,
     open: OpenMode,
 ) -> Result<(Attributes, FileHandleId)> {
+    // Somebody else has created and filled it in between.
+    if open.read && !open.truncate && attributes.length_bytes > 0 {
+        client.report_open(caller, attributes).await?;
+    }
     if open.append || open.direct {
         let (attributes, reopened, _) = client.open(attributes.inode, open).await?;
         let _ = client.release(handle);

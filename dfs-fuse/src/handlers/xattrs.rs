@@ -27,17 +27,23 @@ impl Handlers {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let (client, name, value) = (self.client.clone(), name.to_vec(), value.to_vec());
-        let mut caller = convert::caller(request);
+        let mut caller = self.answers.ids.caller(request);
+        let ids = self.answers.ids.clone();
         let subject = Subject::changing(request, Operation::Setxattr, inode);
         self.serve_empty(subject, reply, async move {
             let mode = convert::xattr_mode(flags)?;
             if convert::is_acl(&name) && caller.uid != 0 {
                 // If the caller is not in the file's group, the file loses its set-group-ID bit.
                 let gid = client.attributes(inode).await?.gid;
-                if groups::contains(subject.thread(), gid) {
+                if groups::contains(subject.thread(), ids.local_gid(gid)) {
                     caller.gid = gid;
                 }
             }
+            let value = if convert::is_acl(&name) {
+                ids.list_there(value)?
+            } else {
+                value
+            };
             client.set_xattr(caller, inode, &name, &value, mode).await
         });
     }
@@ -52,7 +58,15 @@ impl Handlers {
             return reply.error(convert::missing(&name));
         }
         let subject = Subject::reading(request, Operation::Getxattr, inode);
-        let work = async move { client.get_xattr(inode, &name).await };
+        let ids = self.answers.ids.clone();
+        let work = async move {
+            let value = client.get_xattr(inode, &name).await?;
+            if convert::is_acl(&name) {
+                ids.list_here(value)
+            } else {
+                Ok(value)
+            }
+        };
         self.requests
             .serve(subject, work, move |result| answer(reply, size, result));
     }
@@ -76,7 +90,7 @@ impl Handlers {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let (client, name) = (self.client.clone(), name.to_vec());
-        let caller = convert::caller(request);
+        let caller = self.answers.ids.caller(request);
         let subject = Subject::changing(request, Operation::Removexattr, inode);
         self.serve_empty(subject, reply, async move {
             client.remove_xattr(caller, inode, &name).await

@@ -17,13 +17,15 @@ use super::contested::Contested;
 use super::denials::Denials;
 use super::key_reports::KeyReports;
 use super::leases::Caching;
+use super::opens::Opens;
 use super::owner::Owner;
+use super::reports::Reports;
 use super::running::Running;
 use super::shared::{Applied, Shared, StorageCaller};
 use super::silences::Silences;
 use super::tasks;
 use super::tasks::access::Access;
-use super::tasks::audit::{Checkpoints, Refusals};
+use super::tasks::audit::{Checkpoints, RecordOpens, Refusals};
 use super::tasks::deaths::Deaths;
 use super::tasks::expire::Expire;
 use super::tasks::health::WatchHealth;
@@ -70,6 +72,10 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
         storage: parts.storage,
         damage: parts.damage,
         denials: Denials::default(),
+        opens: Opens::default(),
+        reports: Reports::new().into(),
+        expiring: Mutex::default(),
+        notices: Mutex::default(),
         witness: parts.witness,
         key_reports: parts.key_reports.into(),
     });
@@ -80,6 +86,7 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
     tasks::spawn(tasks, EmptyTrash, &shared, shutdown);
     tasks::spawn(tasks, Deaths, &shared, shutdown);
     tasks::spawn(tasks, Refusals, &shared, shutdown);
+    tasks::spawn(tasks, RecordOpens, &shared, shutdown);
     tasks::spawn(tasks, Checkpoints, &shared, shutdown);
     tasks::spawn(tasks, WatchHealth, &shared, shutdown);
     shared

@@ -25,7 +25,7 @@ const fn purpose(request: &MetaRequest) -> &'static str {
             "hold inodes"
         }
         MetaRequest::LocksWanted { .. } | MetaRequest::AwaitedLock(_) => "lock files",
-        MetaRequest::WriteLease(_) | MetaRequest::Allow { .. } => "write to files",
+        MetaRequest::WriteLease(_) | MetaRequest::Allow(_) => "write to files",
         MetaRequest::Running { .. } => "run programs",
         MetaRequest::Read { .. } | MetaRequest::Recalls(_) | MetaRequest::Leased(_) => "read the namespace",
         _ => "read the cluster's status",
@@ -48,7 +48,9 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Running { .. }
             | MetaRequest::Capability { .. }
-            | MetaRequest::Allow { .. }
+            | MetaRequest::Allow(_)
+            | MetaRequest::Opens { .. }
+            | MetaRequest::Report { .. }
             | MetaRequest::OpenWithToken { .. }
             | MetaRequest::IssueToken { .. }
             | MetaRequest::RevokeToken(_)
@@ -80,8 +82,11 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Running { .. }
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Capability { .. }
-            | MetaRequest::Allow { .. }
+            | MetaRequest::Allow(_)
+            | MetaRequest::Opens { .. }
+            | MetaRequest::Report { .. }
             | MetaRequest::Volumes
+            | MetaRequest::Quotas { .. }
             | MetaRequest::Audit(AuditRequest::Refused { .. })
             | MetaRequest::Sessions
             | MetaRequest::Leases(_)

@@ -10,11 +10,12 @@ use dfs_disk::directory::{LOCK_FILE, LockedDirectory, NODE_FILE, Unusable};
 use super::error::StartError;
 
 /// Version of everything in the directory: its layout, the log's commands and the rows.
-const FORMAT: u32 = 14;
+const FORMAT: u32 = 15;
 
 const CURRENT: Format<'_> = Format {
     version: FORMAT,
-    upgrade: None,
+    // Format 15 only adds commands and rows, which an older program must not meet.
+    upgrade: Some(&[]),
 };
 
 /// The oldest format that a later program upgrades.

@@ -38,6 +38,7 @@ pub(super) async fn answer(shared: &Arc<Shared>, peer: NodeName, request: MetaRe
     }
     let answer = match request {
         MetaRequest::Damage => Ok(MetaResponse::Damage(shared.damage.clone())),
+        MetaRequest::Observe(question) => Ok(MetaResponse::Observed(shared.reports.lock().answer(question))),
         MetaRequest::Consensus { kind, body } => shared
             .consensus
             .handle(MetaId(peer.number), kind, &body)
@@ -115,19 +116,15 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Recalls(question) => shared.recalls(question, time).await.map(MetaResponse::Recalls),
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
         MetaRequest::Leases(path) => shared.leases_at(&path).map(MetaResponse::Leases),
-        MetaRequest::Allow {
-            session,
-            volume,
-            file,
-            needed,
-            wanted,
-        } => volumes::allow(shared, (session, volume), file, (needed, wanted), time).await,
-        MetaRequest::SetVolume { directory, limits } => volumes::set(shared, peer, (directory, limits), time).await,
+        MetaRequest::Allow(request) => volumes::allow(shared, request, time).await,
+        MetaRequest::SetVolume { directory, change } => volumes::set(shared, peer, (directory, change), time).await,
         MetaRequest::Volumes => volumes::list(shared).await,
-        MetaRequest::Users => users::list(shared).await,
-        MetaRequest::AddUser(user) => users::add_user(shared, peer, user, time).await,
-        MetaRequest::SetUser { id, user } => users::set_user(shared, peer, (id, user), time).await,
-        MetaRequest::Capability { session, inode } => users::capability(shared, session, inode, time).await,
+        MetaRequest::Quotas { volume, after } => volumes::quotas(shared, volume, after).await,
+        MetaRequest::Opens { session, inode, uid } => volumes::opens(shared, peer, (session, inode), uid).await,
+        MetaRequest::Report { session, report } => sessions::report(shared, (peer, session), *report),
+        MetaRequest::Principals => users::list(shared).await,
+        MetaRequest::ChangePrincipals(change) => users::change(shared, peer, change, time).await,
+        MetaRequest::Capability { session, inode } => users::capability(shared, peer, (session, inode), time).await,
         MetaRequest::IssueToken { request, within } => tokens::issue(shared, peer, request, within, time).await,
         MetaRequest::RevokeToken(id) => tokens::revoke(shared, peer, id, time).await,
         MetaRequest::Tokens => tokens::list(shared, peer).await,
@@ -168,7 +165,9 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Trash { after, limit } => trash::list(shared, after, limit).await,
         MetaRequest::EmptyTrash(entries) => trash::empty(shared, peer, entries, time).await,
         // Every server answers these, whether it leads or not; see `answer`.
-        MetaRequest::Damage | MetaRequest::Consensus { .. } => Err(ErrorCode::BadMessage.into()),
+        MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {
+            Err(ErrorCode::BadMessage.into())
+        }
     }
 }
 

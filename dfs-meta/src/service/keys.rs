@@ -4,8 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{Announcement, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyServerAnswer, KeyServerRequest};
-use dfs_common::wire::members::Validity;
+use dfs_common::wire::keys::{
+    Announcement, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyReport, KeyServerAnswer, KeyServerRequest,
+};
+use dfs_common::wire::members::{MemberKey, Validity};
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, NodeName, Reason, Result, SessionId, UserId, VolumeId};
@@ -13,9 +15,9 @@ use dfs_namespace::command::{CommandKind, KeyCommand};
 use dfs_namespace::is_denial;
 
 use super::ask::Ask;
-use super::namespace;
 use super::request_error::RequestError;
 use super::shared::Shared;
+use super::{namespace, tokens};
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -57,20 +59,8 @@ pub(super) async fn answer(
         _ => None,
     };
     let command = match request {
-        KeyServerRequest::Report(report) => {
-            let term = shared.consensus.leadership().borrow().term;
-            shared.key_reports.lock().note(term, shared.clock.now(), server, report);
-            shared.consensus.read_barrier().await?;
-            let (time, mut revoked) = (shared.clock.command_time(), shared.state.revoked()?);
-            let routing = Arc::clone(&shared.routing.borrow());
-            revoked.extend(
-                routing
-                    .moved
-                    .iter()
-                    .map(|(&id, place)| (NodeName::from(id), place.issue)),
-            );
-            let meta = routing.meta.clone();
-            return Ok(KeyServerAnswer::Validity(Validity { time, revoked, meta }));
+        KeyServerRequest::Report(report, token_key) => {
+            return check_in(shared, server, (report, token_key), time).await;
         }
         KeyServerRequest::Issue(name) => {
             shared.consensus.read_barrier().await?;
@@ -83,6 +73,11 @@ pub(super) async fn answer(
         KeyServerRequest::Refused { asker, detail } => {
             shared.denials.keys(asker, None, &Refusal::ByKeyServer(detail).into());
             return Ok(KeyServerAnswer::Done);
+        }
+        KeyServerRequest::Claims { asker, token } => {
+            return tokens::claims_for(shared, asker, token)
+                .await
+                .map(KeyServerAnswer::Claims);
         }
         KeyServerRequest::Behind(announcement) => return behind(shared, announcement).await,
         KeyServerRequest::KeyOf(inode) => {
@@ -120,6 +115,31 @@ pub(super) async fn answer(
     floor_of.map_or(Ok(KeyServerAnswer::Done), |volume| {
         shared.state.kek_floor(volume).map(KeyServerAnswer::Floor)
     })
+}
+
+async fn check_in(
+    shared: &Shared,
+    server: NodeName,
+    (report, token_key): (KeyReport, MemberKey),
+    time: Duration,
+) -> Result<KeyServerAnswer> {
+    let term = shared.consensus.leadership().borrow().term;
+    shared.key_reports.lock().note(term, shared.clock.now(), server, report);
+    shared.consensus.read_barrier().await?;
+    if shared.state.token_key()? != Some(token_key) {
+        let command = CommandKind::Keys(KeyCommand::SetTokenKey(token_key));
+        shared.administer(command, time).await?;
+    }
+    let (time, mut revoked) = (shared.clock.command_time(), shared.state.revoked()?);
+    let routing = Arc::clone(&shared.routing.borrow());
+    revoked.extend(
+        routing
+            .moved
+            .iter()
+            .map(|(&id, place)| (NodeName::from(id), place.issue)),
+    );
+    let meta = routing.meta.clone();
+    Ok(KeyServerAnswer::Validity(Validity { time, revoked, meta }))
 }
 
 fn record(asker: NodeName, event: KeyEvent) -> CommandKind {

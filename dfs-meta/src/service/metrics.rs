@@ -13,13 +13,14 @@ use super::shared::Shared;
 use super::status::ALIVE_WITHIN_MS;
 
 /// The class in which a request is measured. `None`: it waits for news, so its duration says
-/// nothing.
+/// nothing, or it is about the work of others.
 pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
     Some(match request {
         MetaRequest::Wanted { .. }
         | MetaRequest::LocksWanted { .. }
         | MetaRequest::Routing { .. }
-        | MetaRequest::Recalls(_) => return None,
+        | MetaRequest::Recalls(_)
+        | MetaRequest::Report { .. } => return None,
         MetaRequest::Read { .. } | MetaRequest::Leased(LeasedRequest::Read { .. }) | MetaRequest::Capability { .. } => {
             MetadataRequest::Read
         }
@@ -37,7 +38,7 @@ pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
         | MetaRequest::CloseSession { .. }
         | MetaRequest::KeepAlive(_) => MetadataRequest::Session,
         MetaRequest::Heartbeat(_)
-        | MetaRequest::Keys(dfs_common::wire::keys::KeyServerRequest::Report(_))
+        | MetaRequest::Keys(dfs_common::wire::keys::KeyServerRequest::Report(..))
         | MetaRequest::ResyncDone { .. }
         | MetaRequest::Diverged(_)
         | MetaRequest::Reconciled { .. } => MetadataRequest::Heartbeat,
@@ -48,18 +49,19 @@ pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
 }
 
 /// The error in an answer, if it has one.
-pub(super) fn error(answer: &MetaResponse) -> Option<ErrorCode> {
-    fn first<T>(answers: &[Result<T, Error>]) -> Option<ErrorCode> {
-        answers
-            .iter()
-            .find_map(|answer| answer.as_ref().err())
-            .map(|error| error.code)
+pub(super) fn error(answer: &MetaResponse) -> Option<&Error> {
+    static NOT_LEADER: Error = Error {
+        code: ErrorCode::NotLeader,
+        detail: String::new(),
+    };
+    fn first<T>(answers: &[Result<T, Error>]) -> Option<&Error> {
+        answers.iter().find_map(|answer| answer.as_ref().err())
     }
     match answer {
-        MetaResponse::NotLeader { .. } => Some(ErrorCode::NotLeader),
-        MetaResponse::Failed(error) => Some(error.code),
+        MetaResponse::NotLeader { .. } => Some(&NOT_LEADER),
+        MetaResponse::Failed(error) => Some(error),
         MetaResponse::Change(answer) | MetaResponse::Leased(LeasedAnswer::Change { answer, .. }) => {
-            answer.outcome.as_ref().err().map(|error| error.code)
+            answer.outcome.as_ref().err()
         }
         MetaResponse::Changes(answers) => first(answers),
         MetaResponse::Read(answers) | MetaResponse::Leased(LeasedAnswer::Read { answers, .. }) => first(answers),
@@ -126,6 +128,8 @@ fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readin
     readings.set(Reading::ChainsSyncing, syncing.count() as f64);
 
     let counts = shared.state.counts();
+    let expiring = shared.expiring.lock().list(shared.clock.command_time());
+    readings.set(Reading::ExpiringCertificates, expiring.len() as f64);
     readings.set(Reading::Sessions, counts.sessions as f64);
     readings.set(Reading::Inodes, counts.inodes as f64);
     readings.set(Reading::Orphans, counts.orphans as f64);

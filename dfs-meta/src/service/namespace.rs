@@ -9,7 +9,7 @@ use dfs_common::wire::meta::{
     AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, MAX_BEHIND, MAX_CHANGES_TOGETHER, MetaResponse,
     RESERVED_INODES, Run,
 };
-use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, READS_MAX};
+use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, READS_MAX, SetAccess};
 use dfs_common::{ErrorCode, Hold, InodeId, MetaId, Reason, Result, SessionId, UserId};
 use dfs_lease::ReadMark;
 use dfs_namespace::command::{CommandKind, Outcome};
@@ -70,6 +70,14 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
     {
         return Err(refused);
     }
+    if let NamespaceOp::SetAccess {
+        access: SetAccess::Own(list),
+        ..
+    } = &change.op
+        && !shared.state.is_answered(change.session, change.sequence)?
+    {
+        shared.state.check_roles(list)?;
+    }
     let lock = match change.op {
         NamespaceOp::Lock { inode, lock, waits } => Some((inode, lock, waits)),
         _ => None,
@@ -90,7 +98,7 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         shared.lock_queue.lock().admit(request);
     }
     shared.withhold_if_contested(&mut change);
-    volumes::await_inode(shared, &change.op, time).await?;
+    volumes::await_inode(shared, &change, time).await?;
     let made = shared.change(change, Instant::now() + time).await?;
     if let Some((inode, lock, _)) = lock.filter(|_| made.outcome.is_ok()) {
         shared.lock_queue.lock().got(inode, &lock);

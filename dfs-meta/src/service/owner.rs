@@ -316,6 +316,7 @@ impl Term {
             routing: newer(routing, message.routing),
             time,
             keys: shared.state.key_announcement()?.revision,
+            notices: shared.notices()?,
         })
     }
 

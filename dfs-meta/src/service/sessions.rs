@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::meta::{KeepAlive, MetaResponse, SESSION_LEASE_MS};
+use dfs_common::wire::observe::MountReport;
 use dfs_common::{InodeId, NodeName, Result, SessionId, Token, TokenId, UserId};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
@@ -36,6 +37,11 @@ pub(super) async fn open(
     shared.ask(|reply| Ask::MayOpen(peer, reply)).await??;
     info!(%peer, label, "a session opens");
     let root = token.as_ref().map_or(InodeId::ROOT, |(_, token)| token.inode);
+    // With a token, a mapped host acts as the one user who gave it.
+    let host = match UserId::of(peer).filter(|_| token.is_none()) {
+        Some(user) => shared.state.mapped_host(user)?.map(Box::new),
+        None => None,
+    };
     let command = match UserId::of(peer) {
         Some(user) => {
             let token = token.map(|(id, _)| id);
@@ -51,6 +57,8 @@ pub(super) async fn open(
                 lease_ms: SESSION_LEASE_MS as u32,
                 time: shared.clock.command_time(),
                 root,
+                host,
+                notices: shared.notices()?,
             })
         }
         Outcome::Administered(Err(refused)) => Err(refused),
@@ -83,6 +91,18 @@ pub(super) async fn evict(shared: &Shared, peer: NodeName, session: SessionId, t
 pub(super) async fn keep_alive(shared: &Shared, peer: NodeName, message: KeepAlive) -> Result<MetaResponse> {
     let answer = shared.ask(|reply| Ask::KeepAlive(peer, message, reply)).await??;
     Ok(MetaResponse::KeepAlive(answer))
+}
+
+pub(super) fn report(
+    shared: &Shared,
+    (peer, session): (NodeName, SessionId),
+    report: MountReport,
+) -> Result<MetaResponse> {
+    if shared.state.owner_of(session)? != Some(peer) {
+        return Err(RequestError::Ended(session).into());
+    }
+    shared.reports.lock().note(Instant::now(), (peer, session), report)?;
+    Ok(MetaResponse::Administered)
 }
 
 pub(super) async fn end(shared: &Shared, session: SessionId, mount: Mount, time: Duration) -> Result<()> {

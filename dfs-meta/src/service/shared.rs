@@ -11,15 +11,16 @@ use dfs_common::conflict::{ConflictEntry, ConflictId};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::health::HealthEvents;
 use dfs_common::wire::keys::{Announcement, KeyOfFile, KeyServerAnswer};
-use dfs_common::wire::members::Revoked;
-use dfs_common::wire::meta::{LiveSessions, MetaDamage, MetaResponse};
-use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, StatFs};
+use dfs_common::wire::members::{MemberKey, Revoked};
+use dfs_common::wire::meta::{ChangeRequest, LiveSessions, MetaDamage, MetaResponse, Notices};
+use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::trash::TrashEntry;
 use dfs_common::{
-    Capability, CertificateIssue, ClusterId, DataId, Error, Hold, Incarnation, InodeId, KekVersion, MetaId, NodeName,
-    Result, RoutingTable, SequenceNumber, SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User,
-    UserId, ValidName, VolumeId, VolumeInfo, codec,
+    AccessEpoch, AccessList, Account, Capability, CertificateIssue, ClusterId, DataId, Error, Hold, Incarnation,
+    InodeId, KekVersion, MappedHost, MetaId, NodeName, Principals, Quota, Result, RoutingTable, SequenceNumber,
+    SessionId, StorageId, Timestamp, Token, TokenId, TokenInfo, TrashId, User, UserId, ValidName, VolumeId, VolumeInfo,
+    codec,
 };
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -30,9 +31,12 @@ use super::clock::Clock;
 use super::contested::Contested;
 use super::deadlocks::Waits;
 use super::denials::Denials;
+use super::expiring::Expiring;
 use super::key_reports::KeyReports;
 use super::leases::Caching;
 use super::lock_queue::LockQueue;
+use super::opens::Opens;
+use super::reports::Reports;
 use super::request_error::RequestError;
 use super::running::Running;
 use super::silences::Silences;
@@ -70,7 +74,7 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn live_sessions(&self) -> Result<(SessionsVersion, LiveSessions)>;
     fn owner_of(&self, session: SessionId) -> Result<Option<NodeName>>;
     fn capability(&self, session: SessionId, inode: InodeId) -> std::result::Result<Result<Capability>, Obstacle>;
-    fn check_change(&self, session: SessionId, op: &NamespaceOp) -> std::result::Result<Result<()>, Obstacle>;
+    fn check_change(&self, change: &ChangeRequest) -> std::result::Result<Result<()>, Obstacle>;
     fn has_old_capabilities(&self, now: Timestamp) -> Result<bool>;
     fn access_changes(&self) -> u64;
     fn refused_sessions(&self, now: Timestamp) -> Result<Vec<SessionId>>;
@@ -79,7 +83,7 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn has_users(&self) -> bool;
     fn has_tokens(&self) -> bool;
     fn volumes(&self) -> Result<Vec<VolumeInfo>>;
-    fn has_no_inode_left(&self, directory: InodeId) -> Result<bool>;
+    fn has_no_inode_left(&self, directory: InodeId, change: &ChangeRequest) -> Result<bool>;
     fn key_announcement(&self) -> Result<Announcement>;
     fn has_had_volume(&self, volume: VolumeId) -> bool;
     fn kek_floor(&self, volume: VolumeId) -> Result<KekVersion>;
@@ -89,7 +93,14 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn tokens(&self, of: Option<UserId>) -> Result<Vec<TokenInfo>>;
     fn token_signer(&self) -> Result<Option<Vec<u8>>>;
     fn path_of(&self, directory: InodeId) -> Result<String>;
-    fn users(&self) -> Result<Vec<(UserId, User)>>;
+    fn principals(&self) -> Result<Principals>;
+    fn mapped_host(&self, id: UserId) -> Result<Option<MappedHost>>;
+    fn enabled_user(&self, id: UserId) -> Result<User>;
+    fn check_roles(&self, list: &AccessList) -> Result<()>;
+    fn token_key(&self) -> Result<Option<MemberKey>>;
+    fn quotas(&self, volume: VolumeId, after: Option<Account>) -> Result<Vec<(Account, Quota)>>;
+    fn notices(&self) -> Result<Notices>;
+    fn volume_of(&self, inode: InodeId) -> Result<Option<VolumeId>>;
     fn audit_segments(&self, from: Option<u64>) -> Result<(u64, Vec<Vec<u8>>)>;
     fn audit_settings(&self) -> Result<AuditSettings>;
     fn audit_checkpoint(&self) -> Result<Option<Checkpoint>>;
@@ -189,8 +200,8 @@ impl<S: Store> Applied for State<S> {
         Self::capability(self, session, inode)
     }
 
-    fn check_change(&self, session: SessionId, op: &NamespaceOp) -> std::result::Result<Result<()>, Obstacle> {
-        Self::check_change(self, session, op)
+    fn check_change(&self, change: &ChangeRequest) -> std::result::Result<Result<()>, Obstacle> {
+        Self::check_change(self, change)
     }
 
     fn has_old_capabilities(&self, now: Timestamp) -> Result<bool> {
@@ -225,8 +236,8 @@ impl<S: Store> Applied for State<S> {
         Ok(Self::volumes(self)?)
     }
 
-    fn has_no_inode_left(&self, directory: InodeId) -> Result<bool> {
-        Ok(Self::has_no_inode_left(self, directory)?)
+    fn has_no_inode_left(&self, directory: InodeId, change: &ChangeRequest) -> Result<bool> {
+        Ok(Self::has_no_inode_left(self, directory, change)?)
     }
 
     fn key_announcement(&self) -> Result<Announcement> {
@@ -266,8 +277,36 @@ impl<S: Store> Applied for State<S> {
         Ok(Self::path_of(self, directory)?)
     }
 
-    fn users(&self) -> Result<Vec<(UserId, User)>> {
-        Ok(Self::users(self)?)
+    fn principals(&self) -> Result<Principals> {
+        Ok(Self::principals(self)?)
+    }
+
+    fn mapped_host(&self, id: UserId) -> Result<Option<MappedHost>> {
+        Ok(Self::mapped_host(self, id)?)
+    }
+
+    fn enabled_user(&self, id: UserId) -> Result<User> {
+        Self::enabled_user(self, id)
+    }
+
+    fn check_roles(&self, list: &AccessList) -> Result<()> {
+        Self::check_roles(self, list)
+    }
+
+    fn token_key(&self) -> Result<Option<MemberKey>> {
+        Ok(Self::token_key(self)?)
+    }
+
+    fn quotas(&self, volume: VolumeId, after: Option<Account>) -> Result<Vec<(Account, Quota)>> {
+        Ok(Self::quotas(self, volume, after)?)
+    }
+
+    fn notices(&self) -> Result<Notices> {
+        Ok(Self::notices(self)?)
+    }
+
+    fn volume_of(&self, inode: InodeId) -> Result<Option<VolumeId>> {
+        Ok(Self::volume_of(self, inode)?)
     }
 
     fn audit_segments(&self, from: Option<u64>) -> Result<(u64, Vec<Vec<u8>>)> {
@@ -357,6 +396,11 @@ pub(super) struct Shared {
     pub(super) caching: Caching,
     pub(super) silences: Silences,
     pub(super) denials: Denials,
+    pub(super) opens: Opens,
+    pub(super) reports: Mutex<Reports>,
+    pub(super) expiring: Mutex<Expiring>,
+    /// As of that access epoch. Every keep-alive needs them.
+    pub(super) notices: Mutex<Option<(AccessEpoch, Notices)>>,
     /// `None`: this server has no key, in tests.
     pub(super) witness: Option<Arc<Witness>>,
     pub(super) key_reports: Mutex<KeyReports>,
@@ -381,6 +425,17 @@ impl std::fmt::Debug for Shared {
 impl Shared {
     pub(super) fn leads(&self) -> bool {
         self.consensus.leadership().borrow().is_self
+    }
+
+    pub(super) fn notices(&self) -> Result<Notices> {
+        let (_, _, epoch) = self.state.sessions_version();
+        let mut known = self.notices.lock();
+        if let Some((_, notices)) = known.as_ref().filter(|(of, _)| *of == epoch) {
+            return Ok(notices.clone());
+        }
+        let notices = self.state.notices()?;
+        *known = Some((epoch, notices.clone()));
+        Ok(notices)
     }
 
     /// Proposes a command and returns its outcome.

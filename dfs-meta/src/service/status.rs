@@ -195,6 +195,7 @@ pub(super) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
     Ok(ClusterStatus {
         key_servers,
         lacks_key_service,
+        expiring: shared.expiring.lock().list(shared.clock.command_time()),
         cluster: shared.cluster,
         leader: engine.leadership.leader,
         term: engine.leadership.term,

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::{Error, ErrorCode, NodeName, Result, SessionId, Token, TokenId, TokenRequest, UserId};
-use dfs_crypto::token::{Claims, Confirmation, Signer, TokenError, issuer, verify};
+use dfs_common::{
+    Error, ErrorCode, NodeName, Reason, Result, Role, SessionId, Token, TokenId, TokenRequest, User, UserId,
+};
+use dfs_crypto::token::{Claims, Confirmation, Signer, TokenError, issuer, key_set, verify};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
 use tracing::info;
@@ -14,14 +16,21 @@ use super::shared::{Shared, unexpected};
 use super::{sessions, users};
 use dfs_common::wire::meta::MetaResponse;
 
+#[derive(Debug, thiserror::Error)]
+#[error("token {0} is not signed: it has ended, or somebody else has asked for it")]
+struct NotAsked(TokenId);
+
+impl Reason for NotAsked {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::Unauthorized
+    }
+}
+
 /// Verifies a token that its holder shows.
 async fn shown(shared: &Shared, peer: NodeName, text: &str) -> Result<(TokenId, Token)> {
     shared.consensus.read_barrier().await?;
-    let Some(signer) = signer(shared)? else {
-        return Err(TokenError::UnknownKey.into());
-    };
     let now = seconds(shared.clock.command_time().nanos);
-    let claims = verify(text, &signer.public_keys(), shared.cluster, now)?;
+    let claims = verify(text, &public_keys(shared)?, shared.cluster, now)?;
     if claims.cnf.kid != peer.to_string() {
         return Err(TokenError::OtherHolder(claims.cnf.kid).into());
     }
@@ -50,6 +59,12 @@ fn signer(shared: &Shared) -> Result<Option<Signer>> {
     Ok(key.map(|key| Signer::load(&key)).transpose()?)
 }
 
+/// A cluster that got its key servers later may have valid tokens of both signers.
+fn public_keys(shared: &Shared) -> Result<String> {
+    let own = signer(shared)?.map(|signer| signer.public_key());
+    Ok(key_set(shared.state.token_key()?.into_iter().chain(own)))
+}
+
 fn seconds(nanos: i64) -> u64 {
     u64::try_from(nanos / 1_000_000_000).unwrap_or(0)
 }
@@ -66,12 +81,17 @@ pub(super) async fn issue(
         None => None,
     };
     let id = TokenId(dfs_crypto::key::fresh_secret()?[..16].try_into().unwrap_or_default());
+    let signs_here = shared.state.token_key()?.is_none();
     let command = CommandKind::IssueToken {
         id,
         by: UserId::of(peer),
         within,
         request,
-        signer: Signer::generate()?.to_vec(),
+        signer: if signs_here {
+            Signer::generate()?.to_vec()
+        } else {
+            Vec::new()
+        },
     };
     let until = Instant::now() + time;
     let (token, user) = match shared.propose_claimed(command, SessionId::SYSTEM, &[], until).await? {
@@ -79,9 +99,37 @@ pub(super) async fn issue(
         (other, _) => return Err(unexpected(&other)),
     };
     info!(%peer, %id, user = %user.name, inode = token.inode.0, permissions = %token.permissions, "a token is issued");
+    if !signs_here {
+        return Ok(MetaResponse::TokenRecorded(id));
+    }
     let signer = signer(shared)?.ok_or_else(|| Error::from(ErrorCode::Internal))?;
+    Ok(MetaResponse::TokenIssued(
+        signer.sign(&claims(shared, id, &token, &user)?)?,
+    ))
+}
+
+/// What the key service is to sign, as JSON. Only those who may have asked for the token get it.
+pub(super) async fn claims_for(shared: &Shared, asker: NodeName, id: TokenId) -> Result<String> {
+    shared.consensus.read_barrier().await?;
+    let token = shared.state.token(id)?;
+    let within = token.and_then(|token| token.within);
+    let narrower = within.map(|within| shared.state.token(within)).transpose()?.flatten();
+    let may = |token: &Token| match UserId::of(asker) {
+        Some(user) => user == narrower.map_or(token.user, |within| within.holder),
+        None => asker.role == Role::Admin,
+    };
+    let Some(token) = token.filter(may) else {
+        let refusal = Error::from(NotAsked(id));
+        shared.denials.keys(asker, None, &refusal);
+        return Err(refusal);
+    };
+    let user = shared.state.enabled_user(token.user)?;
+    Ok(claims(shared, id, &token, &user)?.to_json()?)
+}
+
+fn claims(shared: &Shared, id: TokenId, token: &Token, user: &User) -> Result<Claims> {
     let of_cluster = issuer(shared.cluster);
-    let claims = Claims {
+    Ok(Claims {
         iss: of_cluster.clone(),
         aud: of_cluster,
         sub: user.name.to_string(),
@@ -96,8 +144,7 @@ pub(super) async fn issue(
         cnf: Confirmation {
             kid: NodeName::from(token.holder).to_string(),
         },
-    };
-    Ok(MetaResponse::TokenIssued(signer.sign(&claims)?))
+    })
 }
 
 /// Its sessions end before this returns.
@@ -122,8 +169,5 @@ pub(super) async fn list(shared: &Shared, peer: NodeName) -> Result<MetaResponse
 
 pub(super) async fn keys(shared: &Shared) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
-    let keys = signer(shared)?.map(|signer| signer.public_keys());
-    Ok(MetaResponse::TokenKeys(
-        keys.unwrap_or_else(|| "{\"keys\":[]}".to_owned()),
-    ))
+    public_keys(shared).map(MetaResponse::TokenKeys)
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::lease::LeasedRequest;
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{Capability, ErrorCode, InodeId, NodeName, Reason, Result, SessionId, User, UserId};
+use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse};
+use dfs_common::{Capability, ErrorCode, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
 use dfs_namespace::Obstacle;
-use dfs_namespace::command::{CommandKind, Outcome};
+use dfs_namespace::command::{CommandKind, Open, Outcome};
 use tokio::time::Instant;
 use tracing::info;
 
@@ -17,6 +17,7 @@ use super::caching::check_count;
 use super::request_error::RequestError;
 use super::sessions::{self, Mount};
 use super::shared::{Applied, Shared, unexpected};
+use super::volumes;
 
 /// How long the checks of one request run before other tasks get the thread. One check may climb a
 /// thousand directories, and the same thread answers heartbeats.
@@ -52,7 +53,9 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         | MetaRequest::Leased(LeasedRequest::Read { session, .. })
         | MetaRequest::Reserve { session, .. }
         | MetaRequest::Running { session, .. }
-        | MetaRequest::Allow { session, .. }
+        | MetaRequest::Allow(AllowanceRequest { session, .. })
+        | MetaRequest::Opens { session, .. }
+        | MetaRequest::Report { session, .. }
         | MetaRequest::Capability { session, .. } => Some(*session),
         MetaRequest::KeepAlive(message) => Some(message.session),
         MetaRequest::Changes(changes) => changes.first().map(|change| change.session),
@@ -92,7 +95,7 @@ pub(super) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
         MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => {
             // A change that was made may come again, and would be refused now.
             if !shared.state.is_answered(session, change.sequence)? {
-                unobstructed(shared, until, || shared.state.check_change(session, &change.op)).await?;
+                unobstructed(shared, until, || shared.state.check_change(change)).await?;
             }
             Ok(())
         }
@@ -101,8 +104,12 @@ pub(super) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
             need(shared, session, &lease.wanted, |it| it.write, until).await
         }
         // Otherwise anybody could reserve the room of every volume.
-        MetaRequest::Allow { file: Some(file), .. } => need(shared, session, &[*file], |it| it.write, until).await,
-        MetaRequest::Running { inode, .. } => need(shared, session, &[*inode], |it| it.read, until).await,
+        MetaRequest::Allow(AllowanceRequest { file: Some(file), .. }) => {
+            need(shared, session, &[*file], |it| it.write, until).await
+        }
+        MetaRequest::Running { inode, .. } | MetaRequest::Opens { inode, .. } => {
+            need(shared, session, &[*inode], |it| it.read, until).await
+        }
         // It may want to keep write leases that only the last leader knew.
         MetaRequest::Recalls(question) if !question.writing.is_empty() => {
             check_count(question.writing.len())?;
@@ -157,45 +164,55 @@ async fn unobstructed<T>(
 
 pub(super) async fn capability(
     shared: &Arc<Shared>,
-    session: SessionId,
-    inode: InodeId,
+    asker: NodeName,
+    (session, inode): (SessionId, InodeId),
     time: Duration,
 ) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
     let until = Instant::now() + time;
     let capability = unobstructed(shared, until, || shared.state.capability(session, inode)).await?;
+    // A user's own program need not report its opens, but it cannot read without this.
+    volumes::note_open(
+        shared,
+        Open {
+            session,
+            asker,
+            inode,
+            uid: None,
+        },
+    )
+    .await?;
     Ok(MetaResponse::Capability(capability))
 }
 
 pub(super) async fn list(shared: &Shared) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
-    shared.blocking(Applied::users).await.map(MetaResponse::Users)
+    shared.blocking(Applied::principals).await.map(MetaResponse::Principals)
 }
 
-pub(super) async fn add_user(shared: &Shared, peer: NodeName, user: User, time: Duration) -> Result<MetaResponse> {
-    info!(%peer, user = %user.name, "an administrator adds a user");
-    let secret = dfs_crypto::key::fresh_secret().map_err(dfs_common::Error::from)?;
-    match shared.propose(CommandKind::AddUser { user, secret }, time).await? {
-        Outcome::UserAdded(added) => added.map(MetaResponse::UserAdded),
-        other => Err(unexpected(&other)),
-    }
-}
-
-/// The sessions of a disabled user end before this returns.
-pub(super) async fn set_user(
+/// The sessions of a principal that is disabled or removed end before this returns.
+pub(super) async fn change(
     shared: &Shared,
     peer: NodeName,
-    (id, user): (UserId, User),
+    change: PrincipalChange,
     time: Duration,
 ) -> Result<MetaResponse> {
-    info!(%peer, user = %user.name, disabled = user.disabled, "an administrator changes a user");
+    info!(%peer, ?change, "an administrator changes principals");
     let until = Instant::now() + time;
-    let disabled = user.disabled;
-    match shared.propose(CommandKind::SetUser { id, user }, time).await? {
+    let ends_sessions = match &change {
+        PrincipalChange::Set(_, user, _) => user.disabled,
+        change => matches!(change, PrincipalChange::Remove(..)),
+    };
+    let secret = dfs_crypto::key::fresh_secret().map_err(dfs_common::Error::from)?;
+    match shared
+        .propose(CommandKind::ChangePrincipals { change, secret }, time)
+        .await?
+    {
+        Outcome::UserAdded(added) => return added.map(MetaResponse::UserAdded),
         Outcome::Administered(done) => done?,
         other => return Err(unexpected(&other)),
     }
-    if disabled {
+    if ends_sessions {
         end_sessions(shared, until).await?;
     }
     Ok(MetaResponse::Administered)

@@ -1,12 +1,12 @@
-//! Volumes: allowances of sessions, and what administrators change.
+//! Volumes: allowances of sessions, opens to record, and what administrators change.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::meta::MetaResponse;
+use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, MetaResponse};
 use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{InodeId, NodeName, Result, SessionId, VolumeId, VolumeLimits};
-use dfs_namespace::command::{CommandKind, Outcome};
+use dfs_common::{Account, ErrorCode, InodeId, NodeName, Result, SessionId, VolumeChange, VolumeId};
+use dfs_namespace::command::{CommandKind, Open, Outcome};
 use tokio::time::Instant;
 use tracing::info;
 
@@ -18,38 +18,27 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) async fn allow(
-    shared: &Shared,
-    (session, volume): (SessionId, VolumeId),
-    file: Option<InodeId>,
-    (needed, wanted): (u64, u64),
-    time: Duration,
-) -> Result<MetaResponse> {
-    let command = CommandKind::Allow {
-        session,
-        volume,
-        file,
-        needed,
-        wanted,
-    };
-    match shared.propose(command, time).await? {
+pub(super) async fn allow(shared: &Shared, request: AllowanceRequest, time: Duration) -> Result<MetaResponse> {
+    match shared.propose(CommandKind::AllowOwner(request), time).await? {
         Outcome::Allowed(allowed) => allowed.map(MetaResponse::Allowed),
         other => Err(unexpected(&other)),
     }
 }
 
-/// Waits for a moment if a change would exceed the number of inodes that its volume may have.
-pub(super) async fn await_inode(shared: &Shared, op: &NamespaceOp, time: Duration) -> Result<()> {
+/// Waits for a moment if a change would exceed the number of inodes that its volume or owner may
+/// have.
+pub(super) async fn await_inode(shared: &Shared, change: &ChangeRequest, time: Duration) -> Result<()> {
     let (NamespaceOp::Create { parent, .. }
     | NamespaceOp::CreateUnnamed { parent, .. }
     | NamespaceOp::Mkdir { parent, .. }
     | NamespaceOp::Mknod { parent, .. }
-    | NamespaceOp::Symlink { parent, .. }) = *op
+    | NamespaceOp::Symlink { parent, .. }) = change.op
     else {
         return Ok(());
     };
     let until = Instant::now() + time.min(PATIENCE);
-    while shared.state.has_no_inode_left(parent)? && Instant::now() < until && shared.state.counts().orphans > 0 {
+    while shared.state.has_no_inode_left(parent, change)? && Instant::now() < until && shared.state.counts().orphans > 0
+    {
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())
@@ -60,15 +49,61 @@ pub(super) async fn list(shared: &Shared) -> Result<MetaResponse> {
     shared.blocking(Applied::volumes).await.map(MetaResponse::Volumes)
 }
 
+pub(super) async fn quotas(shared: &Shared, volume: VolumeId, after: Option<Account>) -> Result<MetaResponse> {
+    shared.consensus.read_barrier().await?;
+    shared
+        .blocking(move |state| state.quotas(volume, after))
+        .await
+        .map(MetaResponse::Quotas)
+}
+
+pub(super) async fn opens(
+    shared: &Shared,
+    asker: NodeName,
+    (session, inode): (SessionId, InodeId),
+    uid: u32,
+) -> Result<MetaResponse> {
+    let uid = Some(uid);
+    note_open(
+        shared,
+        Open {
+            session,
+            asker,
+            inode,
+            uid,
+        },
+    )
+    .await?;
+    Ok(MetaResponse::Administered)
+}
+
+/// Adds it to the audit trail if the file's volume asks for that.
+pub(super) async fn note_open(shared: &Shared, open: Open) -> Result<()> {
+    let recorded = shared.notices()?.recorded;
+    if !recorded.is_empty()
+        && shared
+            .state
+            .volume_of(open.inode)?
+            .is_some_and(|volume| recorded.contains(&volume))
+    {
+        return shared
+            .opens
+            .note(open)?
+            .await
+            .unwrap_or(Err(ErrorCode::NotLeader.into()));
+    }
+    Ok(())
+}
+
 pub(super) async fn set(
     shared: &Arc<Shared>,
     peer: NodeName,
-    (directory, limits): (InodeId, VolumeLimits),
+    (directory, change): (InodeId, VolumeChange),
     time: Duration,
 ) -> Result<MetaResponse> {
     let until = Instant::now() + time;
-    info!(%peer, %directory, ?limits, "an administrator sets the limits of a volume");
-    let command = CommandKind::SetVolume { directory, limits };
+    info!(%peer, %directory, ?change, "an administrator changes a volume");
+    let command = CommandKind::ChangeVolume { directory, change };
     let done = shared
         .propose_claimed(command, SessionId::SYSTEM, &[directory], until)
         .await?;

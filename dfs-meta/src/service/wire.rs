@@ -12,10 +12,12 @@ use dfs_common::config::Pacing;
 use dfs_common::wire::Lane;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Incarnation, MetaId, Result, RoutingTable, StorageId, Whereabouts, codec};
-use dfs_metrics::METADATA;
+use dfs_metrics::{METADATA, Operation};
 use dfs_net::{Class, Endpoint, Incoming, NetError, Outgoing, Service, Weight};
+use dfs_tasks::Span;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::error;
@@ -70,7 +72,9 @@ impl Service for Requests {
             MetaRequest::Read { .. }
             | MetaRequest::Leased(_)
             | MetaRequest::Capability { .. }
-            | MetaRequest::Allow { .. }
+            | MetaRequest::Allow(_)
+            | MetaRequest::Opens { .. }
+            | MetaRequest::Report { .. }
             | MetaRequest::Consensus { .. } => (Class::Short, 0),
             _ => (Class::Upkeep, 0),
         };
@@ -100,13 +104,23 @@ impl Service for Requests {
         async move {
             admitted?;
             let peer = request.peer.name;
-            let class = metrics::class(&request.request);
-            let timed = class.map(|class| METADATA.begin_within(class, request.deadline));
-            let answer = dispatch::answer(&shared, peer, request.request, request.deadline);
-            let answer = asker::answering(peer, answer).await;
-            if let Some(timed) = timed {
-                timed.end(metrics::error(&answer));
+            if matches!(request.request, MetaRequest::Heartbeat(_) | MetaRequest::KeepAlive(_)) && shared.leads() {
+                shared.expiring.lock().note(&request.peer, shared.clock.command_time());
             }
+            let class = metrics::class(&request.request);
+            let about = About {
+                peer: Some(peer),
+                ..About::default()
+            };
+            let span = Span::child(SpanKind::Serve, class.map_or("wait", Operation::name), about);
+            let timed = class.map(|class| METADATA.begin_within(class, request.deadline).of(span.trace()));
+            let answer = dispatch::answer(&shared, peer, request.request, request.deadline);
+            let answer = span.around(asker::answering(peer, answer)).await;
+            let error = metrics::error(&answer);
+            if let Some(timed) = timed {
+                timed.end(error.map(|error| error.code));
+            }
+            span.end(error);
             Ok(Outgoing {
                 header: codec::encode(&answer)?,
                 payload: Vec::new(),

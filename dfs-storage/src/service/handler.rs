@@ -75,7 +75,7 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
         | StorageRequest::DropChunks { .. }
         | StorageRequest::CopyBlocks { .. }
         | StorageRequest::ChunkState { .. } => peer.role == Role::Storage,
-        StorageRequest::Scrub { .. } => peer.role == Role::Admin,
+        StorageRequest::Scrub { .. } | StorageRequest::Observe(_) => peer.role == Role::Admin,
         StorageRequest::FileRuns { .. } => matches!(peer.role, Role::Client | Role::Admin),
         StorageRequest::FileEnd { .. } => {
             matches!(peer.role, Role::Client | Role::Meta | Role::Admin)
@@ -287,6 +287,7 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
         }
         StorageRequest::Scrub { start: true } => StorageResponse::Scrub(scrubber::request(node)),
         StorageRequest::Scrub { start: false } => StorageResponse::Scrub(scrubber::progress(node)),
+        StorageRequest::Observe(question) => StorageResponse::Observed(dfs_tasks::observe(question)),
         StorageRequest::NodeStatus => status(node),
         _ => return Err(RequestError::NotForNode.into()),
     };

@@ -10,10 +10,12 @@ use dfs_common::config::Pacing;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{Mutation, StorageRequest, StorageResponse};
 use dfs_common::{Error, NodeName, Result, codec};
-use dfs_metrics::CHAIN;
+use dfs_metrics::{CHAIN, Operation};
 use dfs_net::{Class, Endpoint, Incoming, Outgoing, Peer, Service, Weight, transfer_cost};
+use dfs_tasks::Span;
 use parking_lot::Mutex;
 
 use super::network::{Answering, Transport};
@@ -184,9 +186,25 @@ impl Service for StorageService {
                 | StorageRequest::ForwardSync { .. }
         );
         let start = std::time::Instant::now();
-        let timed = CHAIN.begin_within(metrics::class(&header), request.deadline);
-        let answer = handler::handle(&self.node, request.peer.name, header, request.payload, request.deadline).await;
+        let (class, peer) = (metrics::class(&header), request.peer.name);
+        let about = About {
+            peer: Some(peer),
+            chain: dfs_replica::target(&header).map(|(chain, _)| chain),
+            ..About::default()
+        };
+        let span = Span::child(SpanKind::Serve, class.name(), about);
+        let timed = CHAIN.begin_within(class, request.deadline).of(span.trace());
+        let answer = span
+            .around(handler::handle(
+                &self.node,
+                peer,
+                header,
+                request.payload,
+                request.deadline,
+            ))
+            .await;
         timed.end(answer.as_ref().err().map(|error| error.code));
+        span.end(answer.as_ref().err());
         let (response, payload) = answer?;
         if felt {
             let took_us = u32::try_from(start.elapsed().as_micros()).unwrap_or(u32::MAX);

@@ -10,7 +10,7 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::{DamageOutcome, FoundBy, StorageRequest, StorageResponse};
 use dfs_common::{ChainId, ChunkId, Error, Result, RoutingTable, Timestamp};
 use dfs_replica::{Answer, Input, Message, StoreWork, Ticket};
-use dfs_tasks::trace;
+use dfs_tasks::{Span, trace};
 
 use super::blocking::moved;
 use super::damage::wall_clock;
@@ -79,8 +79,11 @@ impl Shell for Arc<Node> {
 
     fn sync(&self, chain: &Arc<Chain>, ticket: Ticket) -> Result<(), QueueFull> {
         let (chain, node) = (Arc::clone(chain), Arc::clone(self));
-        self.syncer
-            .sync(move |result| node.driver.drive(&node, &chain, Input::Synced { ticket, result }))
+        let span = Span::step("disk sync");
+        self.syncer.sync(move |result| {
+            span.end(result.as_ref().err());
+            node.driver.drive(&node, &chain, Input::Synced { ticket, result });
+        })
     }
 
     fn start_forgetting(&self, chain: ChainId) {

@@ -231,7 +231,10 @@ fn tokens_and_the_keys_that_verify_them() {
             kid: "client-1001".into(),
         },
     };
-    let (text, keys) = (signer.sign(&claims).unwrap(), signer.public_keys());
+    let (text, keys) = (
+        signer.sign(&claims).unwrap(),
+        dfs_crypto::token::key_set([signer.public_key()]),
+    );
     assert_eq!(token::verify(&text, &keys, CLUSTER, 30), Ok(claims));
     decoder(&[text.clone().into_bytes()], TEXT_MEMORY_BYTES, no_checksums, |bytes| {
         let text = String::from_utf8_lossy(bytes);

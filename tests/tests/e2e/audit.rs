@@ -110,3 +110,68 @@ fn an_auditor_sees_who_was_refused_and_finds_one_changed_byte() {
     assert_eq!(bad.code, Some(1), "{bad:?}");
     assert!(bad.stderr.contains(&format!("record {number} was changed")), "{bad:?}");
 }
+
+#[test]
+fn opens_are_recorded_where_a_volume_asks_for_it_and_archives_continue_each_other() {
+    let mut cluster = DevCluster::up();
+    let mount = cluster.mount.clone();
+    let run = |cluster: &DevCluster, line: &str| {
+        let line = line.replace("MOUNT", mount.to_str().unwrap());
+        cluster
+            .admin(&line.split(' ').collect::<Vec<_>>())
+            .expect_ok(&line)
+            .stdout
+    };
+    for name in ["quiet", "watched"] {
+        run(&cluster, &format!("volume create MOUNT/{name}"));
+        fs::set_permissions(mount.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::write(mount.join(name).join("file"), "content").unwrap();
+    }
+    let alice = cluster.add_user("alice", &[]);
+    let alice = cluster.mount_as(&alice);
+    run(&cluster, "audit archive MOUNT/archive");
+    run(&cluster, "volume set MOUNT/watched --record-opens true");
+    std::thread::sleep(Duration::from_secs(2));
+    // The second round finds everything in the caches.
+    for at in [&mount, &alice, &mount, &alice] {
+        for name in ["quiet/file", "watched/file"] {
+            fs::read(at.join(name)).unwrap();
+        }
+    }
+    let (by_host, by_user) = ("client-1/0 open /watched/file", "user:alice open /watched/file");
+    let expected = [
+        by_host,
+        by_user,
+        "user:alice get-capability /watched/file",
+        by_host,
+        by_user,
+    ];
+    let until = Instant::now() + Duration::from_secs(3);
+    loop {
+        let mut opens = actions(&search(&cluster, &[]));
+        opens.retain(|it| it.contains(" open ") || it.contains(" get-capability "));
+        opens.dedup();
+        if opens == expected {
+            break;
+        }
+        assert!(Instant::now() < until, "{opens:?}");
+    }
+
+    run(&cluster, "audit archive MOUNT/archive");
+    let files = || dfs_tests::shell(&format!("ls {}/archive/*", mount.display()));
+    let (archived, mut next) = (files(), 0);
+    assert_eq!(archived.lines().count(), 2);
+    for file in archived.lines() {
+        let said = dfs(["audit", "verify", file]).expect_ok("audit verify").stdout;
+        assert!(said.contains(&format!("from number {next} on")), "{said}");
+        next += said.split(' ').next().unwrap().parse::<u64>().unwrap();
+    }
+    std::thread::sleep(Duration::from_millis(1_100));
+    assert_eq!(
+        run(&cluster, "audit archive MOUNT/archive --keep 1s")
+            .matches("is removed")
+            .count(),
+        2
+    );
+    assert!(files().contains(&format!("/{next:012}-")), "{}", files());
+}

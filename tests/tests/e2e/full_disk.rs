@@ -34,6 +34,8 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
     assert!(!filled.ok(), "more was written than there is room");
     assert!(filled.stderr.contains("No space left on device"), "{}", filled.stderr);
     assert!(start.elapsed() < REPORTED_WITHIN, "told after {:?}", start.elapsed());
+    let why = cluster.admin(&["why", "--last-error"]).stdout;
+    assert!(why.contains("/fill") && why.contains("which disk is full"), "{why}");
 
     shell("echo 3 > /proc/sys/vm/drop_caches");
     assert_eq!(sum("kept"), kept);

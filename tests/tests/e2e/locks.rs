@@ -249,17 +249,20 @@ fn locks_hold_over_mounts() {
 
     // flock protects a counter that four processes at two mounts read and write.
     fs::write(first.join("counter"), "0\n").unwrap();
-    let _ = run_in(
+    let counted = run_in(
         &local,
         &format!(
             "count() {{ for i in $(seq 50); do \
-                 (flock 9; read n < $1/counter; echo $((n + 1)) > $1/counter) 9>>$1/lock || exit 1; done; }}
+                 (flock 9 && read n < $1/counter && echo $1 $n && echo $((n + 1)) > $1/counter) 9>>$1/lock ||
+                 echo $1 failed >&2; done; }}
              count {one} & count {one} & count {two} & count {two} & wait"
         ),
     )
     .expect_ok("a counter under flock");
+    assert_eq!(counted.stderr, "", "the processes read:\n{}", counted.stdout);
     for mount in [&first, &second] {
-        assert_eq!(fs::read_to_string(mount.join("counter")).unwrap(), "200\n");
+        let counter = fs::read_to_string(mount.join("counter")).unwrap();
+        assert_eq!(counter, "200\n", "the processes read:\n{}", counted.stdout);
     }
     let _ = run_in(
         &local,

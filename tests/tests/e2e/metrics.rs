@@ -39,6 +39,11 @@ impl Page {
                 }
                 continue;
             }
+            let (line, exemplar) = line.split_once(" # ").unwrap_or((line, ""));
+            assert!(
+                exemplar.is_empty() || (format == OPENMETRICS && exemplar.starts_with("{trace_id=")),
+                "{exemplar}"
+            );
             let (series, value) = line.rsplit_once(' ').unwrap();
             let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
             let labels = labels.strip_suffix('}').unwrap();

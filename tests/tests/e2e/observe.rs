@@ -1,4 +1,5 @@
-//! `dfs profile`, `dfs bench` and `dfs debug bundle` on a real cluster.
+//! The commands that show what a real cluster does. Most checks are in tests/suites/observe.
+#![allow(clippy::print_stdout, reason = "the long runs show what they have measured")]
 
 use std::collections::HashSet;
 use std::fs;
@@ -15,6 +16,90 @@ use serde_json::Value;
 fn json(finished: Finished) -> Value {
     let finished = finished.expect_ok("a command that prints JSON");
     serde_json::from_str(&finished.stdout).unwrap()
+}
+
+/// Runs a script of tests/suites/observe with its arguments.
+fn script(cluster: &DevCluster, line: &str) {
+    let (name, arguments) = line.split_once(' ').unwrap_or((line, ""));
+    let mut python = Command::new("timeout");
+    python.args([
+        "-s",
+        "INT",
+        "-k",
+        "10",
+        if ["sla", "alerts"].contains(&name) {
+            "2400"
+        } else {
+            "900"
+        },
+        "python3",
+        "-B",
+    ]);
+    python.arg(format!("{}/suites/observe/{name}.py", env!("CARGO_MANIFEST_DIR")));
+    python.args([dfs_binary(), &cluster.data, &cluster.mount]);
+    let done = python.args(arguments.split_whitespace()).output().unwrap();
+    print!("{}", String::from_utf8_lossy(&done.stdout));
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+}
+
+#[test]
+fn why_names_the_thing_the_cause_and_the_next_step() {
+    script(&DevCluster::up(), "why");
+}
+
+#[test]
+fn top_tells_who_does_what_and_logs_follow_their_schema() {
+    script(&DevCluster::up(), "top");
+}
+
+#[test]
+fn an_sla_report_shows_an_outage_and_can_be_recomputed() {
+    script(&DevCluster::up(), "sla 1 6");
+}
+
+#[test]
+fn the_console_does_what_commands_do_and_a_viewer_changes_nothing() {
+    script(&DevCluster::up(), "console");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long observe"]
+fn real_tools_get_what_they_expect() {
+    let pictures = concat!(env!("CARGO_TARGET_TMPDIR"), "/screenshots");
+    fs::create_dir_all(pictures).unwrap();
+    let browser = format!("console browser {pictures}");
+    for line in ["why all", "top tmux", &browser, "collector", "alerts"] {
+        script(&DevCluster::up_alone(), line);
+    }
+}
+
+#[test]
+#[ignore = "long: cargo xtask long observe"]
+fn an_sla_of_half_an_hour_with_ten_faults() {
+    script(&DevCluster::up_alone(), "sla 10 180");
+}
+
+#[test]
+fn the_failover_demonstration_loses_nothing() {
+    let cluster = DevCluster::up();
+    let timelines = json(dfs([
+        "plan",
+        "demo",
+        "--data",
+        cluster.data.to_str().unwrap(),
+        "-o",
+        "json",
+    ]));
+    let timelines = timelines.as_array().unwrap();
+    assert_eq!(timelines.len(), 4);
+    for it in timelines {
+        let times =
+            ["detected_ms", "isolated_ms", "promoted_ms", "recovered_ms"].map(|stage| it[stage].as_u64().unwrap());
+        assert!(
+            times.is_sorted() && it["wrong"] == 0 && it["writes"].as_u64() > Some(0),
+            "{it}"
+        );
+    }
 }
 
 #[test]

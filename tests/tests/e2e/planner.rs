@@ -39,6 +39,11 @@ fn a_running_cluster_is_ranked_by_load_and_damage() {
         view["nodes"][0].clone()
     };
     assert_eq!(riskiest(&["--cpu", "storage-3=90"])["name"], "storage-3");
+    let idle = riskiest(&[]);
+    assert!(
+        idle["load_source"] == "measured" && idle["risk"].as_f64() > Some(0.0),
+        "{idle}"
+    );
     cluster.kill("storage-2");
     std::thread::sleep(Duration::from_secs(1));
     let dead = riskiest(&[]);

@@ -49,6 +49,14 @@ fn a_token_lets_somebody_use_one_directory_for_a_while() {
         &open,
         &["--permissions", "read,write", "--for", "1h", "--to", "bob"],
     );
+    let signer = dfs_crypto::CertificateAuthority::load(&cluster.data.join("ca")).unwrap();
+    let signer = dfs_crypto::token::Signer::of(&signer).unwrap();
+    let keys = cluster.admin(&["token", "keys"]).expect_ok("token keys").stdout;
+    assert_eq!(
+        keys.trim(),
+        dfs_crypto::token::key_set([signer.public_key()]),
+        "only key servers sign"
+    );
     let guest = cluster.mount_with(&bobs, "guest", &["--token", text(&token)]);
     assert_eq!(fs::read_to_string(guest.join("plan")).unwrap(), "for bob");
     shell(&format!(

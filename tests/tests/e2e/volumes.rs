@@ -110,3 +110,65 @@ fn a_file_of_a_removed_volume_is_restored_with_a_key_for_its_new_one() {
     fs::hard_link(&new, cluster.mount.join("link")).expect("it is in the volume of its directory");
     assert_eq!(fs::read(cluster.mount_again().join("link")).unwrap(), b"kept");
 }
+
+#[test]
+fn users_and_groups_keep_their_quotas_on_all_mounts() {
+    let mut cluster = DevCluster::up();
+    let (volume, other) = (cluster.mount.join("volume"), cluster.mount_again().join("volume"));
+    let alice = cluster.add_user("alice", &[]);
+    let alice = cluster.mount_as(&alice).join("volume");
+    let run = |line: &str| {
+        let line = line.replace("VOLUME", text(&volume));
+        cluster
+            .admin(&line.split(' ').collect::<Vec<_>>())
+            .expect_ok(&line)
+            .stdout
+    };
+    run("volume create VOLUME --owner alice");
+    run("group add staff --gid 77");
+    run("quota set VOLUME --user alice --bytes 4M --inodes 4");
+    run("quota set VOLUME --group staff --bytes 3M");
+    assert_eq!(fill(&alice.join("a")), 4 * MIB as u64);
+    let is_full = |result: std::io::Result<()>| result.is_err_and(|error| error.kind() == ErrorKind::QuotaExceeded);
+    let append = |path: &Path| File::options().append(true).open(path).unwrap().write_all(b"x");
+    assert!(
+        is_full(append(&other.join("a"))),
+        "a file counts against its owner, whoever writes"
+    );
+    fs::create_dir(alice.join("b")).unwrap();
+    fs::create_dir(alice.join("c")).unwrap();
+    assert!(is_full(fs::create_dir(alice.join("d"))));
+
+    // A mount that has the file open follows a change of its group by another.
+    let mut open = File::create(volume.join("shared")).unwrap();
+    open.write_all(&vec![1; MIB]).unwrap();
+    std::os::unix::fs::chown(other.join("shared"), None, Some(77)).unwrap();
+    let block = vec![2; 64 << 10];
+    assert!((0..100).any(|_| is_full(open.write_all(&block))));
+    open.sync_all().unwrap();
+    assert_eq!(open.metadata().unwrap().len(), 3 * MIB as u64);
+    drop(open);
+
+    let listed: serde_json::Value = serde_json::from_str(&run("quota list VOLUME -o json")).unwrap();
+    for (name, bytes, inodes) in [("alice", 4 * MIB, 4), ("staff", 3 * MIB, 1)] {
+        let row = listed
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|row| row["name"] == name)
+            .unwrap();
+        assert!(row["used_bytes"] == bytes && row["used_inodes"] == inodes, "{row}");
+    }
+    run("quota set VOLUME --user alice --bytes none");
+    append(&alice.join("a")).unwrap();
+    let shown = run("volume show VOLUME/b");
+    assert!(shown.contains("owner        alice"), "{shown}");
+    assert!(
+        cluster
+            .admin(&["volume", "remove", text(&volume)])
+            .stderr
+            .contains("--with-files")
+    );
+    run("volume remove VOLUME --with-files");
+    assert!(run("volume list").contains("no volumes"));
+}

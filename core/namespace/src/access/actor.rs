@@ -1,6 +1,7 @@
 //! Who acts in a session of a user.
 
-use dfs_common::{InodeId, Permissions, PrincipalName, Token, User};
+use dfs_common::wire::namespace::Caller;
+use dfs_common::{HostMap, InodeId, Permissions, PrincipalName, Token, User};
 
 /// In whose name a session acts, and how far.
 #[derive(Clone, Debug)]
@@ -10,6 +11,53 @@ pub(crate) struct Actor {
     pub(crate) asker: PrincipalName,
     /// Of its token, if it has one.
     pub(crate) scope: Option<Scope>,
+    /// Of a mapped host. It may do what any user in the map may do; its kernel tells them apart.
+    pub(crate) map: Option<HostMap>,
+}
+
+impl Actor {
+    /// A caller that the host has squashed gets none of the rights of the mapped users.
+    pub(crate) fn for_caller(mut self, stated: Caller) -> Self {
+        if let Some(map) = self.map.as_mut().filter(|_| stated.uid == self.user.uid) {
+            *map = HostMap::default();
+        }
+        self
+    }
+
+    /// The owner of what it creates. What the machine states counts only within the map.
+    pub(crate) fn caller(&self, stated: Caller) -> Caller {
+        Caller {
+            uid: if self.is(stated.uid) { stated.uid } else { self.user.uid },
+            gid: match &self.map {
+                Some(map) if map.gids.covers(stated.gid) => stated.gid,
+                _ => self.user.gid,
+            },
+        }
+    }
+
+    pub(crate) fn is(&self, uid: u32) -> bool {
+        uid == self.user.uid || self.map.as_ref().is_some_and(|map| map.uids.covers(uid))
+    }
+
+    pub(crate) fn is_in(&self, gid: u32) -> bool {
+        self.user.is_in(gid) || self.map.as_ref().is_some_and(|map| map.gids.covers(gid))
+    }
+
+    /// Whether it speaks for more than one user.
+    pub(crate) fn is_many(&self) -> bool {
+        self.map.as_ref().is_some_and(|map| !map.uids.0.is_empty())
+    }
+
+    /// Whether this caller on a mapped host is neither that owner nor the host's granted root.
+    pub(crate) fn is_neighbour(&self, caller: Caller, owner: u32) -> bool {
+        let root = self.map.as_ref().and_then(|map| map.uids.to_cluster(0));
+        self.is_many() && self.is(owner) && caller.uid != owner && Some(caller.uid) != root
+    }
+
+    /// Whether it has the powers of root over the files of this owner.
+    pub(crate) fn is_root_for(&self, uid: u32) -> bool {
+        self.is(uid) && self.map.as_ref().is_some_and(HostMap::has_root)
+    }
 }
 
 impl From<User> for Actor {
@@ -18,6 +66,7 @@ impl From<User> for Actor {
             asker: user.name.clone(),
             user,
             scope: None,
+            map: None,
         }
     }
 }

@@ -221,10 +221,13 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
         if !self.owns(&row) {
             return Err(self.not_permitted(Rule::ForOwner { what: "change", inode }));
         }
-        if set.uid.is_some_and(|uid| uid != row.uid) {
+        if set
+            .uid
+            .is_some_and(|uid| uid != row.uid && !self.actor.is_root_for(uid))
+        {
             return Err(self.not_permitted(Rule::Owner));
         }
-        if set.gid.is_some_and(|gid| gid != row.gid && !self.user.is_in(gid)) {
+        if set.gid.is_some_and(|gid| gid != row.gid && !self.actor.is_in(gid)) {
             return Err(self.not_permitted(Rule::ForeignGroup));
         }
         let opens = set.mode.is_some_and(|mode| mode & !row.mode & FOR_OTHERS != 0) || set.gid.is_some();

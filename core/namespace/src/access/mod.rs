@@ -49,6 +49,7 @@ pub(crate) struct Checker<'a, R: Rows + ?Sized> {
     rows: &'a R,
     hasher: &'a dyn NameHash,
     session: SessionId,
+    actor: &'a Actor,
     user: &'a User,
     scope: Option<Scope>,
     climbed_levels: Cell<usize>,
@@ -66,6 +67,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
             rows,
             hasher,
             session,
+            actor,
             user: &actor.user,
             scope: actor.scope,
             climbed_levels: Cell::new(0),
@@ -88,12 +90,25 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
     }
 
     fn owns(&self, row: &InodeRow) -> bool {
-        row.uid == self.user.uid
+        self.actor.is(row.uid)
     }
 
     /// What the permission bits allow, or the access control list of POSIX if there is one.
     fn posix(&self, inode: InodeId, row: &InodeRow) -> OpResult<Rights> {
         let bits = match self.posix_list(inode, row)? {
+            _ if self.actor.is_root_for(row.uid) => 6 | u32::from(row.is_directory() || row.mode & 0o111 != 0),
+            Some(list) if self.actor.is_many() => list.allows_any(
+                |uid| self.actor.is(uid),
+                |gid| self.actor.is_in(gid),
+                (row.uid, row.gid),
+            ),
+            None if self.actor.is_many() => {
+                let classes = [(self.owns(row), 6), (self.actor.is_in(row.gid), 3)].into_iter();
+                classes.fold(
+                    row.mode,
+                    |all, (is_in, shift)| if is_in { all | row.mode >> shift } else { all },
+                )
+            }
             Some(list) => list.allows(self.user, (row.uid, row.gid)),
             None if self.owns(row) => row.mode >> 6,
             None if self.user.is_in(row.gid) => row.mode >> 3,
@@ -337,8 +352,8 @@ pub(crate) fn explain<R: Rows + ?Sized>(checker: &Checker<'_, R>, inode: InodeId
         reason,
         posix: checker.posix(inode, &row)?,
         rights: match barrier {
-            None => checker.rights(inode, &row)?,
-            Some(_) => Rights::default(),
+            None if !checker.user.disabled => checker.rights(inode, &row)?,
+            _ => Rights::default(),
         },
         barrier,
         disabled: checker.user.disabled,

@@ -17,8 +17,13 @@ pub(crate) fn set<S: Rows + ?Sized>(
     access: &SetAccess,
 ) -> OpResult<NamespaceChange> {
     let mut row = tx.inode(inode)?;
-    // A user has been checked before; see `access::changes`.
-    if tx.context.user.is_none() && tx.caller().uid != 0 && tx.caller().uid != row.uid {
+    // The kernel only asks for write permission. Users have been checked in `access::changes`, but
+    // those of a mapped host only together.
+    let is_stranger = match tx.context.user {
+        None => tx.caller().uid != 0 && tx.caller().uid != row.uid,
+        Some(actor) => actor.is_neighbour(tx.caller(), row.uid),
+    };
+    if is_stranger {
         return Err(Refusal::AccessOfOther(inode).into());
     }
     let known = tx.rows.get(&keys::access(inode))?;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use dfs_common::{
-    Error, ErrorCode, InodeId, NodeName, Role, SequenceNumber, SessionId, Timestamp, TokenId, TokenRequest, User,
-    UserId, VolumeId, VolumeLimits,
+    ErrorCode, InodeId, NodeName, Role, SequenceNumber, SessionId, Timestamp, TokenId, TokenRequest, User, UserId,
+    VolumeChange, VolumeLimits,
 };
 
 use super::applier::{Applier, Ask};
@@ -14,6 +14,7 @@ use super::tokens::{self, NewToken};
 use super::users;
 use crate::command::Outcome;
 use crate::obstacle::OpError;
+use crate::quotas::Holder;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::{ops, volumes};
 
@@ -156,20 +157,34 @@ impl<S: Store> Applier<'_, S> {
         self.administered(done.map(drop))
     }
 
+    pub(super) fn change_volume(&mut self, directory: InodeId, change: VolumeChange) -> Result<Outcome, StoreError> {
+        let before = self.counters;
+        let done = volumes::change(&mut self.rows, &mut self.counters, (directory, change));
+        if done.is_err() {
+            self.counters = before;
+        } else if matches!(change, VolumeChange::RecordOpens(_)) {
+            // That is how servers notice it. Users also ask for their capabilities again.
+            users::raise_epoch(&mut self.counters);
+        }
+        self.administered(done)
+    }
+
     pub(super) fn allow(
         &mut self,
-        of: (VolumeId, SessionId),
+        of: Holder,
         file: Option<InodeId>,
         bytes: (u64, u64),
-    ) -> Result<Result<u64, Error>, StoreError> {
+    ) -> Result<Outcome, StoreError> {
         if self.rows.get(&keys::session(of.1))?.is_none() {
-            return Ok(Err(Refusal::SessionExpired(of.1).into()));
+            return Ok(Outcome::Allowed(Err(Refusal::SessionExpired(of.1).into())));
         }
-        match volumes::allow(&mut self.rows, of, file, bytes) {
-            Ok(bytes) => Ok(Ok(bytes)),
-            Err(OpError::Answer(error)) => Ok(Err(error)),
-            Err(OpError::Store(error)) => Err(error),
-            Err(OpError::Obstructed(_)) => Ok(Err(ErrorCode::Overloaded.into())),
-        }
+        Ok(Outcome::Allowed(
+            match volumes::allow(&mut self.rows, of, file, bytes) {
+                Ok(bytes) => Ok(bytes),
+                Err(OpError::Answer(error)) => Err(error),
+                Err(OpError::Store(error)) => return Err(error),
+                Err(OpError::Obstructed(_)) => Err(ErrorCode::Overloaded.into()),
+            },
+        ))
     }
 }

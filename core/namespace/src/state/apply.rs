@@ -121,9 +121,12 @@ impl<S: Store> Applier<'_, S> {
                 file,
                 needed,
                 wanted,
-            } => self
-                .allow((*volume, *session), *file, (*needed, *wanted))
-                .map(Outcome::Allowed),
+            } => self.allow((*volume, *session, None), *file, (*needed, *wanted)),
+            CommandKind::AllowOwner(it) => {
+                self.allow((it.volume, it.session, Some(it.owner)), it.file, (it.needed, it.wanted))
+            }
+            CommandKind::ChangeVolume { directory, change } => self.change_volume(*directory, *change),
+            CommandKind::ChangePrincipals { change, secret } => self.change_principals(change, *secret, time),
             CommandKind::Change(request) => self.change(request, time).map(Outcome::from),
             CommandKind::Changes(requests) => self.changes(requests, time),
             CommandKind::Reserve { session, known, count } => {
@@ -156,14 +159,9 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::Health(health) => self.note_health(health, time),
             CommandKind::Keys(command) => self.change_keys(command),
             CommandKind::Revoke(name) => self.revoke(*name),
-            CommandKind::Denied { denials, omitted } => {
-                self.audit.record_denials(&self.rows, time, denials, *omitted)?;
-                Ok(Outcome::Done)
-            }
-            CommandKind::Checkpoint => {
-                self.audit.fix_checkpoint(&mut self.rows, self.cluster)?;
-                Ok(Outcome::Done)
-            }
+            CommandKind::Denied { denials, omitted } => self.audit.record_denials(&self.rows, time, denials, *omitted),
+            CommandKind::Opened(opens) => self.audit.record_opens(&self.rows, time, opens),
+            CommandKind::Checkpoint => self.audit.fix_checkpoint(&mut self.rows, self.cluster),
             CommandKind::SetAudit(settings) => {
                 self.audit.set(&mut self.rows, *settings)?;
                 Ok(Outcome::Administered(Ok(())))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_IN_FLIGHT, Reservation, Shown};
-use dfs_common::wire::namespace::{Caller, NamespaceChange};
+use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{Error, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, SessionId, Timestamp};
 
 use super::applier::Applier;
@@ -152,7 +152,7 @@ impl<S: Store> Applier<'_, S> {
             return Ok(Done::Answered(answer));
         }
         let actor = match tokens::actor(&self.rows, &session) {
-            Ok(actor) => actor.map(|(_, actor)| actor),
+            Ok(actor) => actor.map(|(_, actor)| actor.for_caller(request.caller)),
             Err(OpError::Store(error)) => return Err(error),
             Err(OpError::Obstructed(obstacle)) => return Ok(Done::Obstructed(obstacle)),
             Err(OpError::Answer(error)) => return Ok(Done::Answered(Err(error))),
@@ -162,10 +162,9 @@ impl<S: Store> Applier<'_, S> {
             hold: request.hold,
             inode: request.shown.and_then(|shown| shown.inode),
             // A user's machine is not trusted to say who the user is.
-            caller: actor.as_ref().map_or(request.caller, |actor| Caller {
-                uid: actor.user.uid,
-                gid: actor.user.gid,
-            }),
+            caller: actor
+                .as_ref()
+                .map_or(request.caller, |actor| actor.caller(request.caller)),
             user: actor.as_ref(),
             session: request.session,
             purged_data: session.purged_data,
@@ -191,12 +190,8 @@ impl<S: Store> Applier<'_, S> {
             .as_ref()
             .map_or_else(|error| error.retry_class() == RetryClass::Fatal, |_| true);
         if is_final {
-            self.audit.record_change(
-                (time, &session),
-                actor.as_ref().map(|actor| &actor.asker),
-                request,
-                &answer,
-            );
+            self.audit
+                .record_change((time, &session), actor.as_ref(), request, &answer);
         }
         if is_final && !planted::is(Bug::NameDedupeForgets) {
             self.rows.put(answer_key, store::encode(&answer)?);

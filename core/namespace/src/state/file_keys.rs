@@ -25,6 +25,7 @@ impl<S: Store> Applier<'_, S> {
     pub(super) fn change_keys(&mut self, command: &KeyCommand) -> Result<Outcome, StoreError> {
         match command {
             KeyCommand::Record(_) => {}
+            KeyCommand::SetTokenKey(key) => self.rows.put(keys::TOKEN_KEY.to_vec(), store::encode(key)?),
             KeyCommand::Announce => {
                 let next = revision(&self.rows)?.next();
                 self.rows.put(keys::KEY_REVISION.to_vec(), store::encode(&next)?);

@@ -22,6 +22,7 @@ mod files;
 mod health;
 mod machine;
 mod people;
+mod principals;
 mod reads;
 mod refusal;
 mod revoked;

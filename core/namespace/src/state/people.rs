@@ -1,16 +1,67 @@
-//! Finds users.
+//! Finds principals, and what they may act as.
 
-use dfs_common::{InodeId, PrincipalName, User, UserId};
+use std::collections::BTreeSet;
+
+use dfs_common::{InodeId, PrincipalKind, PrincipalName, User, UserId};
+use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;
+use crate::access::actor::Actor;
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
 use crate::store::{self, Rows, StoreError, keys};
 
+/// The group of a user whose own group is disabled: `nogroup`.
+const NO_GROUP: u32 = 65_534;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ProfileRow {
+    pub(super) kind: PrincipalKind,
+    /// The user is disabled too.
+    pub(super) is_removed: bool,
+}
+
+/// The disabled roles and groups. Every request of a user reads them, so they are kept apart from
+/// the roster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SuspendedRow {
+    pub(super) roles: BTreeSet<PrincipalName>,
+    pub(super) gids: BTreeSet<u32>,
+}
+
+pub(super) fn profile<R: Rows + ?Sized>(rows: &R, id: UserId) -> Result<ProfileRow, StoreError> {
+    Ok(store::get(rows, &keys::profile(id))?.unwrap_or_default())
+}
+
+/// The user without the roles and groups that are disabled.
+pub(super) fn in_effect<R: Rows + ?Sized>(rows: &R, mut user: User) -> Result<User, StoreError> {
+    if let Some(suspended) = store::get::<SuspendedRow, _>(rows, &keys::SUSPENDED)? {
+        user.roles.retain(|role| !suspended.roles.contains(role));
+        user.groups.retain(|gid| !suspended.gids.contains(gid));
+        if suspended.gids.contains(&user.gid) {
+            user.gid = NO_GROUP;
+        }
+    }
+    Ok(user)
+}
+
+/// A principal that acts in its own name.
+pub(super) fn acting<R: Rows + ?Sized>(rows: &R, id: UserId, user: User) -> Result<Actor, StoreError> {
+    let map = match profile(rows, id)?.kind {
+        PrincipalKind::Host(map) => Some(map),
+        PrincipalKind::Person | PrincipalKind::Service => None,
+    };
+    Ok(Actor {
+        map,
+        ..Actor::from(user)
+    })
+}
+
 /// The user, if requests in its name are allowed.
 pub(super) fn enabled<R: Rows + ?Sized>(rows: &R, id: UserId) -> OpResult<User> {
     match store::get::<User, _>(rows, &keys::user(id))? {
-        Some(user) if !user.disabled => Ok(user),
+        Some(user) if !user.disabled => Ok(in_effect(rows, user)?),
+        Some(user) if profile(rows, id)?.is_removed => Err(Refusal::Removed(&user.name).into()),
         Some(user) => Err(Refusal::Disabled(&user.name).into()),
         None => Err(Refusal::NoNumber(id).into()),
     }

@@ -37,6 +37,8 @@ pub(super) enum Refusal<'a> {
     UserExists(&'a PrincipalName),
     #[error("user {0} is disabled; an administrator can enable it: dfs user enable {0}")]
     Disabled(&'a PrincipalName),
+    #[error("{0} has been removed for good; ask an administrator for other credentials")]
+    Removed(&'a PrincipalName),
     #[error("only sessions of users need capabilities")]
     Host,
 }
@@ -49,7 +51,7 @@ impl Reason for Refusal<'_> {
             Self::AnswersItself { .. } | Self::Answered { .. } => ErrorCode::BadMessage,
             Self::TooFarAhead { .. } => ErrorCode::Overloaded,
             Self::NoUser(_) | Self::NotOfNumber(..) => ErrorCode::NotFound,
-            Self::NoNumber(_) | Self::Disabled(_) => ErrorCode::Unauthorized,
+            Self::NoNumber(_) | Self::Disabled(_) | Self::Removed(_) => ErrorCode::Unauthorized,
             Self::UserExists(_) => ErrorCode::Exists,
             Self::Host => ErrorCode::InvalidArgument,
         }

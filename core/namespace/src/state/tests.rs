@@ -9,6 +9,8 @@ mod decoders;
 mod health;
 mod holds;
 mod locks;
+mod principals;
+mod quotas;
 mod tokens;
 mod trash;
 mod volumes;

@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 
 use dfs_common::token::TOKEN_MAX_SECONDS;
+use dfs_common::wire::members::MemberKey;
 use dfs_common::{
     ErrorCode, Permissions, PrincipalName, Reason, SessionId, Timestamp, Token, TokenId, TokenInfo, TokenRequest, User,
     UserId,
 };
 
 use super::machine::State;
-use super::people::{enabled, find_user};
+use super::people::{acting, enabled, find_user};
 use super::refusal::Refusal;
 use super::rows::{PAGE_ROWS, SessionRow};
 use crate::access::actor::{Actor, Scope};
 use crate::access::{Checker, Holder};
 use crate::name_hash::NameHash;
-use crate::obstacle::{OpError, OpResult};
+use crate::obstacle::{OpError, OpResult, answer_or_obstacle};
 use crate::rows::{Counters, SignerRow};
 use crate::store::{self, Overlay, Rows, Store, StoreError, for_each_row, keys};
 
@@ -82,13 +83,21 @@ pub(super) fn actor<R: Rows + ?Sized>(rows: &R, session: &SessionRow) -> OpResul
     let Some(holder) = session.user else { return Ok(None) };
     let user = enabled(rows, holder)?;
     let Some(token) = session.token else {
-        return Ok(Some((holder, Actor::from(user))));
+        return Ok(Some((holder, acting(rows, holder, user)?)));
     };
     let asker = user.name;
     let token = of_holder(rows, token, Some(holder))?;
     let user = enabled(rows, token.user)?;
     let scope = Some(Scope::from(token));
-    Ok(Some((holder, Actor { user, asker, scope })))
+    Ok(Some((
+        holder,
+        Actor {
+            user,
+            asker,
+            scope,
+            map: None,
+        },
+    )))
 }
 
 fn of_holder<R: Rows + ?Sized>(rows: &R, id: TokenId, holder: Option<UserId>) -> OpResult<Token> {
@@ -150,7 +159,7 @@ pub(super) fn issue<S: Rows + ?Sized>(
     };
     rows.put(keys::token(new.id), store::encode(&token)?);
     counters.tokens += 1;
-    if rows.get(&keys::SIGNER)?.is_none() {
+    if !new.signer.is_empty() && rows.get(&keys::SIGNER)?.is_none() {
         let key = new.signer.to_vec();
         rows.put(keys::SIGNER.to_vec(), store::encode(&SignerRow { key })?);
     }
@@ -229,6 +238,18 @@ impl<S: Store> State<S> {
         let _cache = self.cache.read();
         let row: Option<SignerRow> = store::get(&self.store, &keys::SIGNER)?;
         Ok(row.map(|row| row.key))
+    }
+
+    /// The public key with which the key service signs tokens. `None`: there is no key service.
+    pub fn token_key(&self) -> Result<Option<MemberKey>, StoreError> {
+        let _cache = self.cache.read();
+        store::get(&self.store, &keys::TOKEN_KEY)
+    }
+
+    /// The user with the roles and groups that count, unless the user is disabled.
+    pub fn enabled_user(&self, id: UserId) -> dfs_common::Result<User> {
+        let _cache = self.cache.read();
+        answer_or_obstacle(enabled(&self.store, id)).unwrap_or_else(|_| Err(ErrorCode::Internal.into()))
     }
 
     pub fn token(&self, id: TokenId) -> Result<Option<Token>, StoreError> {

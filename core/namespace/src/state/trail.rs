@@ -5,11 +5,13 @@ use dfs_audit::{Actor, Changes, Checkpoint, Record, RecordedPlace, SEGMENT_BYTES
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::NamespaceChange;
-use dfs_common::{ClusterId, Error, NodeName, PrincipalName, SessionId, Timestamp, User, UserId};
+use dfs_common::{ClusterId, Error, NodeName, SessionId, Timestamp, User, UserId};
 
+use super::people::profile;
 use super::rows::{AuditRow, SessionRow};
+use crate::access;
 use crate::audit::{describe_change, describe_command, name_of};
-use crate::command::{CommandKind, Denial, Outcome};
+use crate::command::{CommandKind, Denial, Open, Outcome};
 use crate::rows::Counters;
 use crate::store::{self, Batch, Overlay, Rows, StoreError, keys};
 
@@ -63,12 +65,13 @@ impl Audit {
     pub(super) fn record_change(
         &mut self,
         (time, session): (Timestamp, &SessionRow),
-        user: Option<&PrincipalName>,
+        user: Option<&access::actor::Actor>,
         request: &ChangeRequest,
         answer: &Result<NamespaceChange, Error>,
     ) {
         let by = match user {
-            Some(user) => Actor::User(user.as_str().into()),
+            Some(user) if user.map.is_some() => on_host(user.asker.as_str(), request.caller.uid),
+            Some(user) => Actor::User(user.asker.as_str().into()),
             None if !self.settings.hosts => return,
             None => Actor::Local {
                 host: session.client,
@@ -113,7 +116,7 @@ impl Audit {
         time: Timestamp,
         denials: &[Denial],
         omitted: u64,
-    ) -> Result<(), StoreError> {
+    ) -> Result<Outcome, StoreError> {
         for denial in denials {
             let by = actor(rows, Some(denial.asker))?;
             let places = denial.places.iter();
@@ -132,7 +135,31 @@ impl Audit {
             record.detail = format!("{omitted} more refusals").into();
             self.push(&record);
         }
-        Ok(())
+        Ok(Outcome::Done)
+    }
+
+    pub(super) fn record_opens<R: Rows + ?Sized>(
+        &mut self,
+        rows: &R,
+        time: Timestamp,
+        opens: &[Open],
+    ) -> Result<Outcome, StoreError> {
+        for open in opens {
+            let by = match (actor(rows, Some(open.asker))?, open.uid, UserId::of(open.asker)) {
+                (Actor::Certificate(host), Some(uid), _) => Actor::Local { host, uid },
+                (Actor::User(name), Some(uid), Some(id)) if profile(rows, id)?.kind.map().is_some() => {
+                    on_host(&name, uid)
+                }
+                (by, ..) => by,
+            };
+            let action = if open.uid.is_some() { "open" } else { "get-capability" };
+            self.push(&Record {
+                inode: Some(open.inode),
+                detail: "to read".into(),
+                ..Record::new(time, by, open.session, action)
+            });
+        }
+        Ok(Outcome::Done)
     }
 
     pub(super) fn set<S: Rows + ?Sized>(
@@ -149,10 +176,16 @@ impl Audit {
         &self,
         rows: &mut Overlay<'_, S>,
         cluster: ClusterId,
-    ) -> Result<(), StoreError> {
+    ) -> Result<Outcome, StoreError> {
         let checkpoint = Checkpoint::new(cluster, self.trail.head());
-        change_row(rows, |row| row.checkpoint = Some(checkpoint))
+        change_row(rows, |row| row.checkpoint = Some(checkpoint))?;
+        Ok(Outcome::Done)
     }
+}
+
+/// A user of a mapped host, by the uid in the cluster.
+fn on_host(host: &str, uid: u32) -> Actor<'static> {
+    Actor::User(format!("{host}/{uid}").into())
 }
 
 fn actor<R: Rows + ?Sized>(rows: &R, asker: Asker) -> Result<Actor<'static>, StoreError> {

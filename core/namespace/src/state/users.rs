@@ -1,22 +1,23 @@
 //! The users of the cluster, and their sessions.
 
 use dfs_common::access::FIRST_USER;
-use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceOp, NamespaceRead};
+use dfs_common::wire::meta::ChangeRequest;
+use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::{
     AccessEpoch, AccessKey, Capability, InodeId, NodeName, PrincipalName, SessionId, Timestamp, User, UserId,
 };
 
 use super::machine::State;
-use super::people::{find_user, name_key};
+use super::people::{acting, find_user, in_effect, name_key};
 use super::refusal::Refusal;
-use super::rows::{PAGE_ROWS, SessionRow};
+use super::rows::SessionRow;
 use super::tokens::{actor, drop_expired};
 use crate::access::actor::Actor;
 use crate::access::{Checker, data_rights, explain, governing};
 use crate::name_hash::NameHash;
 use crate::obstacle::{Obstacle, OpError, OpResult, answer_or_obstacle};
 use crate::rows::{Counters, SecretRow};
-use crate::store::{self, Overlay, Rows, Store, StoreError, for_each_row, keys};
+use crate::store::{self, Overlay, Rows, Store, StoreError, keys};
 use crate::transaction::need_inode;
 
 /// Maximum validity of capabilities. A user who can no longer reach a file because it was moved may
@@ -65,7 +66,7 @@ pub(super) fn access<R: Rows + ?Sized>(
             let unknown = || Refusal::NoUser(name);
             let id = find_user(rows, hasher, name)?.ok_or_else(unknown)?;
             let user: User = store::get(rows, &keys::user(id))?.ok_or_else(unknown)?;
-            let actor = Actor::from(user);
+            let actor = acting(rows, id, in_effect(rows, user)?)?;
             Some(explain(&Checker::new(rows, hasher, session, &actor), inode)?)
         }
         None => None,
@@ -138,19 +139,6 @@ pub(super) const fn raise_epoch(counters: &mut Counters) {
 }
 
 impl<S: Store> State<S> {
-    /// All users, in the order in which they were added.
-    pub fn users(&self) -> Result<Vec<(UserId, User)>, StoreError> {
-        let _cache = self.cache.read();
-        let mut users = Vec::new();
-        let all = (keys::user(UserId(0)), keys::user(UserId(u64::MAX)));
-        for_each_row(&self.store, all, PAGE_ROWS, |(key, value)| {
-            let id = keys::first_id(&key).ok_or_else(|| StoreError::Broken("a user's key is short".into()))?;
-            users.push((UserId(id), store::decode(&key, &value)?));
-            Ok(())
-        })?;
-        Ok(users)
-    }
-
     /// The name in the certificate that opened this session. `None`: it has ended.
     pub fn owner_of(&self, session: SessionId) -> Result<Option<NodeName>, StoreError> {
         let _cache = self.cache.read();
@@ -178,10 +166,13 @@ impl<S: Store> State<S> {
     ///
     /// # Errors
     /// An obstacle that must be removed first.
-    pub fn check_change(&self, session: SessionId, op: &NamespaceOp) -> Result<dfs_common::Result<()>, Obstacle> {
-        let cache = self.cache.read();
+    pub fn check_change(&self, change: &ChangeRequest) -> Result<dfs_common::Result<()>, Obstacle> {
+        let (cache, session) = (self.cache.read(), change.session);
         answer_or_obstacle((|| match user_of(&self.store, &cache.counters, session)? {
-            Some((_, user)) => Checker::new(&self.store, self.hasher.as_ref(), session, &user).check_change(op),
+            Some((_, user)) => {
+                let user = user.for_caller(change.caller);
+                Checker::new(&self.store, self.hasher.as_ref(), session, &user).check_change(&change.op)
+            }
             None => Ok(()),
         })())
     }

@@ -1,7 +1,9 @@
 //! Answers questions about volumes.
 
+use dfs_common::volume::QUOTAS_TOGETHER;
+use dfs_common::wire::meta::{ChangeRequest, Notices};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
-use dfs_common::{InodeId, SessionId, UserId, VolumeId, VolumeInfo};
+use dfs_common::{Account, InodeId, Owner, Quota, Role, SessionId, UserId, VolumeId, VolumeInfo};
 
 use super::machine::State;
 use crate::access::Checker;
@@ -9,8 +11,8 @@ use crate::access::actor::Actor;
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
 use crate::rows::InodeRow;
-use crate::store::{Rows, Store, StoreError};
-use crate::volumes::{get, usage};
+use crate::store::{self, Rows, Store, StoreError, keys};
+use crate::volumes::{get, quota, recorded, usage};
 
 /// Size and free space for an inode: those of its volume if that has a limit, or else the
 /// cluster's.
@@ -42,7 +44,10 @@ pub(super) fn stat_fs<R: Rows + ?Sized>(
 impl<S: Store> State<S> {
     pub fn volumes(&self) -> Result<Vec<VolumeInfo>, StoreError> {
         let mut volumes = Vec::new();
-        let next = self.cache.read().counters.next_volume;
+        let (next, recorded) = {
+            let cache = self.cache.read();
+            (cache.counters.next_volume, recorded(&self.store)?)
+        };
         for id in (VolumeId::FIRST.0..next.0).map(VolumeId) {
             let (found, usage) = {
                 let _cache = self.cache.read();
@@ -55,22 +60,65 @@ impl<S: Store> State<S> {
                     path: self.path_of(row.root)?,
                     limits: row.limits,
                     usage,
+                    records_opens: recorded.contains(&id),
                 });
             }
         }
         Ok(volumes)
     }
 
-    /// Whether a new inode in this directory would exceed its volume's limit now.
-    pub fn has_no_inode_left(&self, directory: InodeId) -> Result<bool, StoreError> {
+    /// The first accounts after `after` that have limits or files in the volume.
+    pub fn quotas(&self, volume: VolumeId, after: Option<Account>) -> Result<Vec<(Account, Quota)>, StoreError> {
+        let _cache = self.cache.read();
+        let (first, to) = keys::quotas(volume);
+        let from = after.map_or(first, |after| [keys::quota(volume, after), vec![0]].concat());
+        let decode = |(key, value): (Vec<u8>, Vec<u8>)| {
+            let account = keys::account_of(&key).ok_or_else(|| StoreError::Broken("a quota's key is short".into()))?;
+            Ok((account, store::decode(&key, &value)?))
+        };
+        self.store
+            .scan(&from, &to, QUOTAS_TOGETHER)?
+            .into_iter()
+            .map(decode)
+            .collect()
+    }
+
+    /// They change only together with [`Self::sessions_version`], or when a volume ends.
+    pub fn notices(&self) -> Result<Notices, StoreError> {
+        let _cache = self.cache.read();
+        let mut revoked = super::revoked::read(&self.store)?;
+        revoked.retain(|name, _| name.role == Role::Storage);
+        let recorded = recorded(&self.store)?;
+        Ok(Notices { recorded, revoked })
+    }
+
+    /// `None`: there is no such inode.
+    pub fn volume_of(&self, inode: InodeId) -> Result<Option<VolumeId>, StoreError> {
+        let _cache = self.cache.read();
+        Ok(InodeRow::get(&self.store, inode)?.map(|row| row.volume))
+    }
+
+    /// Whether an inode that this change makes in the directory would exceed a limit now.
+    pub fn has_no_inode_left(&self, directory: InodeId, change: &ChangeRequest) -> Result<bool, StoreError> {
+        const SET_GID: u32 = 0o2000;
         let cache = self.cache.read();
         if cache.counters.next_volume == VolumeId::FIRST {
             return Ok(false);
         }
-        let row = InodeRow::get(&self.store, directory)?;
-        let volume = row.map_or(VolumeId::DEFAULT, |row| row.volume);
-        let limit = get(&self.store, volume)?.and_then(|row| row.limits.inodes);
-        let used = usage(&self.store, volume)?.inodes;
-        Ok(limit.is_some_and(|limit| used >= limit))
+        let Some(row) = InodeRow::get(&self.store, directory)?.filter(|row| row.volume != VolumeId::DEFAULT) else {
+            return Ok(false);
+        };
+        let caller = match super::users::user_of(&self.store, &cache.counters, change.session) {
+            Ok(Some((_, actor))) => actor.caller(change.caller),
+            _ => change.caller,
+        };
+        let (uid, gid) = (caller.uid, if row.mode & SET_GID == 0 { caller.gid } else { row.gid });
+        for account in (Owner { uid, gid }).accounts().map(Some).into_iter().chain([None]) {
+            let Quota { limits, usage } = quota(&self.store, row.volume, account)?;
+            if limits.inodes.is_some_and(|limit| usage.inodes >= limit) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }

@@ -12,6 +12,10 @@
 //! | `m` 0x06 | settings and last checkpoint of the audit trail |
 //! | `m` 0x07 | how often mounts were told to fetch their keys again |
 //! | `m` 0x08 | the names with revoked certificates |
+//! | `m` 0x09 | all roles and groups |
+//! | `m` 0x0a | the roles and gids that are disabled |
+//! | `m` 0x0b | the volumes whose opens are recorded |
+//! | `m` 0x0c | the public key with which the key service signs tokens |
 //! | `m` 0x10 | present findings and muted codes |
 //! | `f` number(8) | an event: a finding was raised or cleared |
 //! | `i` inode(8) | the inode |
@@ -28,19 +32,24 @@
 //! | `k` session(8) inode(8) | empty: this is one of those files |
 //! | `a` inode(8) | the access list of a file or directory |
 //! | `u` user(8) | a user |
+//! | `p` user(8) | the kind of a principal, and whether it is removed; without it, a person |
 //! | `n` hash(16) | the number of the user with this name |
 //! | `j` id(16) | a token |
 //! | `v` volume(8) | a volume |
 //! | `w` volume(8) | what a volume contains |
 //! | `y` volume(8) | the lowest version of its KEK that may wrap another key |
-//! | `e` volume(8) session(8) | bytes by which a session's files may grow there |
+//! | `z` volume(8) | empty: it counts what each user and group has |
+//! | `q` volume(8) kind(4) id(4) | limits and usage of a user (kind 0) or a group (1) there |
+//! | `e` volume(8) session(8) uid(4) gid(4) | bytes by which that owner's files may grow there |
 //! | `g` number(8) | a segment of the audit trail |
 //! | `r` session(8) sequence(8) | the answer to a change, so that a retry does not apply it again |
 //!
 //! No key contains a name or data, since keys are on the disk in plaintext.
 
 use dfs_common::conflict::ConflictId;
-use dfs_common::{DataId, InodeId, SequenceNumber, SessionId, Timestamp, TokenId, TrashId, UserId, VolumeId};
+use dfs_common::{
+    Account, DataId, InodeId, Owner, SequenceNumber, SessionId, Timestamp, TokenId, TrashId, UserId, VolumeId,
+};
 
 pub const FORMAT: [u8; 2] = [b'm', 0];
 pub const POSITION: [u8; 2] = [b'm', 1];
@@ -51,6 +60,10 @@ pub const SIGNER: [u8; 2] = [b'm', 5];
 pub const AUDIT: [u8; 2] = [b'm', 6];
 pub const KEY_REVISION: [u8; 2] = [b'm', 7];
 pub const REVOKED: [u8; 2] = [b'm', 8];
+pub const ROSTER: [u8; 2] = [b'm', 9];
+pub const SUSPENDED: [u8; 2] = [b'm', 0x0a];
+pub const RECORDED: [u8; 2] = [b'm', 0x0b];
+pub const TOKEN_KEY: [u8; 2] = [b'm', 0x0c];
 
 pub const HEALTH: [u8; 2] = [b'm', 0x10];
 
@@ -168,13 +181,62 @@ pub fn usage(volume: VolumeId) -> Vec<u8> {
     key(b'w', u64::from(volume.0))
 }
 
-pub fn allowance(volume: VolumeId, session: SessionId) -> Vec<u8> {
-    [key(b'e', u64::from(volume.0)), session.0.to_be_bytes().to_vec()].concat()
+pub fn profile(user: UserId) -> Vec<u8> {
+    key(b'p', user.0)
+}
+
+pub fn counts_owners(volume: VolumeId) -> Vec<u8> {
+    key(b'z', u64::from(volume.0))
+}
+
+pub fn quota(volume: VolumeId, account: Account) -> Vec<u8> {
+    let account = match account {
+        Account::User(uid) => u64::from(uid),
+        Account::Group(gid) => 1 << 32 | u64::from(gid),
+    };
+    pair(b'q', u64::from(volume.0), account)
+}
+
+/// All quotas in a volume: `from..to`.
+pub fn quotas(volume: VolumeId) -> (Vec<u8>, Vec<u8>) {
+    (key(b'q', u64::from(volume.0)), key(b'q', u64::from(volume.0) + 1))
+}
+
+/// The account in the key of a quota.
+pub fn account_of(key: &[u8]) -> Option<Account> {
+    second_id(key).map(|id| match id >> 32 {
+        0 => Account::User(id as u32),
+        _ => Account::Group(id as u32),
+    })
+}
+
+/// `None`: an allowance from format 14, which is for any owner.
+pub fn allowance(volume: VolumeId, session: SessionId, owner: Option<Owner>) -> Vec<u8> {
+    let mut key = pair(b'e', u64::from(volume.0), session.0);
+    key.extend(
+        owner
+            .iter()
+            .flat_map(|owner| [owner.uid, owner.gid])
+            .flat_map(u32::to_be_bytes),
+    );
+    key
+}
+
+/// The owner in the key of an allowance.
+pub fn owner_of(key: &[u8]) -> Option<Owner> {
+    let number = |at: usize| Some(u32::from_be_bytes(key.get(at..at + 4)?.try_into().ok()?));
+    Some(Owner {
+        uid: number(17)?,
+        gid: number(21)?,
+    })
 }
 
 /// The allowances of all sessions in a volume: `from..to`.
 pub fn allowances(volume: VolumeId) -> (Vec<u8>, Vec<u8>) {
-    (allowance(volume, SessionId(0)), allowance(volume, SessionId(u64::MAX)))
+    (
+        allowance(volume, SessionId(0), None),
+        allowance(volume, SessionId(u64::MAX), None),
+    )
 }
 
 pub fn token(id: TokenId) -> Vec<u8> {

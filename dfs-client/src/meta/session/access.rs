@@ -1,9 +1,12 @@
-//! What a session needs from the group before it may use files: capabilities and allowances.
+//! What a session needs from the group before it may use files: capabilities, allowances, and
+//! records of opens.
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{Capability, InodeId, Result, SessionId, VolumeId};
+use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse};
+use dfs_common::wire::namespace::Attributes;
+use dfs_common::wire::observe::MountReport;
+use dfs_common::{Capability, InodeId, MappedHost, Result, VolumeId};
 use tokio::time::Instant;
 
 use super::Session;
@@ -21,23 +24,37 @@ impl Session {
         }
     }
 
+    /// `None`: this is not the mount of a mapped host.
+    pub(crate) fn host(&self) -> Option<MappedHost> {
+        self.life.borrow().host.as_deref().cloned()
+    }
+
+    /// Tells the leader that a caller with this uid opens the file for reading, if its volume asks
+    /// for that.
+    pub(crate) async fn report_open(&self, uid: u32, file: &Attributes, deadline: Instant) -> Result<()> {
+        if file.volume == VolumeId::DEFAULT || !self.life.borrow().recorded.lock().contains(&file.volume) {
+            return Ok(());
+        }
+        let (session, inode) = (self.id(), file.inode);
+        let request = MetaRequest::Opens { session, inode, uid };
+        let what = || format!("the audit record of an open of inode {inode}");
+        self.ask_leader(&request, deadline, Duration::ZERO, &what)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn report_work(&self, report: MountReport, deadline: Instant) -> Result<()> {
+        let (session, report) = (self.id(), Box::new(report));
+        self.leader
+            .tell(&MetaRequest::Report { session, report }, deadline)
+            .await
+    }
+
     /// Sets by how much files may grow in a volume before this session reports that; see
     /// `data::draw`.
-    pub(crate) async fn allow(
-        &self,
-        (session, volume): (SessionId, VolumeId),
-        file: Option<InodeId>,
-        (needed, wanted): (u64, u64),
-        deadline: Instant,
-    ) -> Result<u64> {
-        let request = MetaRequest::Allow {
-            session,
-            volume,
-            file,
-            needed,
-            wanted,
-        };
-        let what = || format!("room in volume {volume}");
+    pub(crate) async fn allow(&self, request: AllowanceRequest, deadline: Instant) -> Result<u64> {
+        let what = || format!("room in volume {}", request.volume);
+        let request = MetaRequest::Allow(request);
         match self.ask_leader(&request, deadline, Duration::ZERO, &what).await? {
             MetaResponse::Allowed(bytes) => Ok(bytes),
             _ => Err(unexpected("a request for room in a volume")),

@@ -80,6 +80,8 @@ impl Session {
                 }
                 self.file_clock.learn((asked, wall_clock()), answer.time);
                 self.keys.hear(life.id, answer.keys);
+                self.leader.network.refuse(&answer.notices.revoked);
+                *life.recorded.lock() = answer.notices.recorded;
                 if let Some(table) = answer.routing {
                     self.routing.learn(table);
                 }

@@ -1,11 +1,12 @@
 //! One session with the metadata group.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{InodeId, Result, SessionId};
+use dfs_common::{InodeId, MappedHost, Result, SessionId, VolumeId};
 use dfs_net::wall_clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -28,6 +29,9 @@ pub(super) struct Life {
     pub(super) id: SessionId,
     /// Where the mount begins.
     pub(super) root: InodeId,
+    pub(super) host: Option<Box<MappedHost>>,
+    /// The volumes whose opens are recorded.
+    pub(super) recorded: Mutex<BTreeSet<VolumeId>>,
     pub(super) lease_ms: u64,
     /// When the last answered keep-alive was sent, or the request that opened the session.
     pub(super) heard_ms: AtomicU64,
@@ -55,11 +59,16 @@ pub(super) async fn open_session(
             lease_ms,
             time,
             root,
+            host,
+            notices,
         } => {
+            leader.network.refuse(&notices.revoked);
             file_clock.learn((asked, wall_clock()), time);
             Ok(Arc::new(Life {
                 id: session,
                 root,
+                host,
+                recorded: Mutex::new(notices.recorded),
                 lease_ms: u64::from(lease_ms),
                 heard_ms: AtomicU64::new(sent_ms),
                 window: Mutex::new(SequenceWindow::new()),

@@ -166,7 +166,12 @@ impl Session {
             return Ok(None);
         }
         let is_outdated = |answers: &[_]| overtaken.is_some_and(|before| self.ahead.may_change_answer(before, answers));
-        let what = || format!("{:?}", reads.first());
+        let what = || {
+            format!(
+                "a question about inode {}",
+                reads.first().map_or(0, |read| read.subject().get())
+            )
+        };
         let all = reads.to_vec();
         let unknown = self.ahead.asking();
         if self.leases.is_on() {

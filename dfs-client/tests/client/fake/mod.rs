@@ -521,6 +521,8 @@ impl World {
                 self.next_session += 1;
                 self.sessions.insert(session);
                 MetaResponse::SessionOpened {
+                    host: None,
+                    notices: dfs_common::wire::meta::Notices::default(),
                     session,
                     lease_ms: 60_000,
                     time: dfs_net::wall_clock(),
@@ -547,6 +549,7 @@ impl World {
                     });
                 }
                 MetaResponse::KeepAlive(KeepAliveAnswer {
+                    notices: dfs_common::wire::meta::Notices::default(),
                     send_all: !report.all && !in_order,
                     routing: (table.version > report.routing).then(|| table.clone()),
                     time: dfs_net::wall_clock(),

@@ -137,6 +137,8 @@ impl Cluster {
                     self.inner().sessions.opened(session);
                     self.poke();
                     Ok(MetaResponse::SessionOpened {
+                        host: None,
+                        notices: dfs_common::wire::meta::Notices::default(),
                         session,
                         lease_ms: SESSION_LEASE_MS as u32,
                         time: dfs_net::wall_clock(),
@@ -160,6 +162,7 @@ impl Cluster {
                 let table = self.state.routing();
                 let newer = table.version > message.routing;
                 Ok(MetaResponse::KeepAlive(KeepAliveAnswer {
+                    notices: dfs_common::wire::meta::Notices::default(),
                     send_all,
                     routing: newer.then(|| table.as_ref().clone()),
                     time: dfs_net::wall_clock(),

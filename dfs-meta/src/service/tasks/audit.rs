@@ -1,4 +1,4 @@
-//! Records refused requests in the audit trail, and makes checkpoints of the trail.
+//! Records refused requests and opens in the audit trail, and makes checkpoints of the trail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +46,33 @@ impl Task for Refusals {
                 }
                 if is_full {
                     tokio::time::sleep(FLOOD_PAUSE).await;
+                }
+            }
+        };
+        shutdown.run_until_cancelled(work).await;
+    }
+}
+
+#[derive(Debug)]
+pub(in crate::service) struct RecordOpens;
+
+impl Task for RecordOpens {
+    const NAME: &'static str = "opens";
+
+    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
+        let work = async {
+            loop {
+                shared.opens.wait().await;
+                let (opens, answers) = shared.opens.take();
+                if opens.is_empty() {
+                    continue;
+                }
+                let recorded = shared
+                    .propose(CommandKind::Opened(opens), PROPOSE_DEADLINE)
+                    .await
+                    .map(drop);
+                for answer in answers {
+                    let _ = answer.send(recorded.clone());
                 }
             }
         };

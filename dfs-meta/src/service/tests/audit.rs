@@ -43,7 +43,7 @@ impl World {
 #[tokio::test(flavor = "multi_thread")]
 async fn refusals_are_recorded_and_a_flood_is_counted() {
     let world = World::start();
-    let refused = world.call(CLIENT, MetaRequest::Users).await;
+    let refused = world.call(CLIENT, MetaRequest::Principals).await;
     assert!(matches!(refused, MetaResponse::Failed(error) if error.code == ErrorCode::Unauthorized));
     let records = world.records_until("client-7 may not administer").await;
     assert_eq!(records.len(), 1);

@@ -131,3 +131,44 @@ fn key_servers_are_restored_from_one_backup_that_is_older_than_the_metadata() {
     assert!(rotate(&cluster, "/").contains("the keys of 1 files"));
     assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
 }
+
+#[test]
+fn a_key_server_that_is_paused_or_has_a_full_disk_stops_nothing() {
+    let cluster = DevCluster::up();
+    cluster.kill_together(&["keys-3"], || {});
+    let _disk = dfs_tests::loop_disk::LoopDisk::under(&cluster, "keys-3", "ext4", 300);
+    cluster.start("keys-3");
+    serves(&cluster, 0);
+    fs::write(cluster.mount.join("file"), "content").unwrap();
+
+    // To the others, a paused process is like a cut network: nothing answers, and nothing refuses.
+    let pid = cluster.pid(&super::leader(&cluster));
+    shell(&format!("kill -STOP {pid}"));
+    let read = read_anew(&cluster, "file");
+    let rotated = cluster.admin(&["keys", "rotate", "/", "--wait"]);
+    shell(&format!("kill -CONT {pid}"));
+    assert_eq!(read.unwrap(), "content");
+    let _ = rotated.expect_ok("keys rotate");
+    let agree = || {
+        super::status_when(&cluster, |status| {
+            let generation = &status["servers"][0]["generation"];
+            super::servers(status).all(|it| it["generation"] == *generation && it["problem"].is_null())
+        })
+    };
+    agree();
+
+    let filler = cluster.data.join("nodes/keys-3/data/filler");
+    shell(&format!(
+        "cat /dev/zero > {0} 2>/dev/null || sync {0}",
+        filler.display()
+    ));
+    rotate(&cluster, "/");
+    assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
+    fs::remove_file(filler).unwrap();
+    agree();
+    cluster.kill_together(&SERVERS, || {});
+    cluster.start("keys-1");
+    cluster.start("keys-3");
+    assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
+    let _ = cluster.down();
+}

@@ -147,3 +147,35 @@ fn an_administrators_tokens_end_with_the_certificate(cluster: &DevCluster) {
     let renew = ["credentials", "renew", text(&cluster.data), "admin-1", "--issue", "1"];
     let _ = dfs(renew).expect_ok("credentials renew");
 }
+
+#[test]
+fn a_certificate_that_is_not_renewed_is_a_finding_until_it_is() {
+    let mut cluster = DevCluster::up();
+    let home = cluster.local().join("host");
+    let authority = CertificateAuthority::load(&cluster.data.join("ca")).unwrap();
+    let from = dfs_common::Timestamp::from_nanos(wall_clock().nanos - 150 * 86_400_000_000_000);
+    let term = Term::new(from, Term::USUAL, Renewal::Automatic);
+    let credentials = authority.issue_for(NodeName::new(Role::Client, 7), CertificateIssue(0), term);
+    credentials.unwrap().save(&home.join("credentials")).unwrap();
+    // Without key servers in its configuration, it cannot renew.
+    let config = fs::read_to_string(cluster.config()).unwrap();
+    let tables: Vec<_> = config
+        .split("\n\n")
+        .filter(|table| !table.starts_with("[[keys]]"))
+        .collect();
+    fs::write(home.join("cluster.toml"), tables.join("\n\n")).unwrap();
+    let ring = dfs_crypto::Keyring::from(&dfs_crypto::RootKey::generate().unwrap());
+    ring.save(&home.join("credentials")).unwrap();
+    let mount = cluster.mount_as(&home);
+    let is_found = || {
+        cluster
+            .admin(&["health", "detail"])
+            .stdout
+            .contains("the certificate of client-7 is not renewed")
+    };
+    eventually("CERT_EXPIRES", is_found);
+    let _ = dfs(["umount", text(&mount)]).expect_ok("umount");
+    fs::copy(cluster.config(), home.join("cluster.toml")).unwrap();
+    let _ = dfs(["mount", "--cluster", text(&home.join("cluster.toml")), text(&mount)]).expect_ok("mount");
+    eventually("the renewal", || !is_found());
+}

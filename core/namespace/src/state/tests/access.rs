@@ -654,7 +654,11 @@ fn users_have_names_of_their_own_and_are_no_roots() {
         user: user("bob", &[]),
     };
     assert_eq!(code(bench.submit(renamed)), ErrorCode::NotFound);
-    assert_eq!(bench.state.users().unwrap(), [(id, user("alice", &[]))]);
+    let all = bench.state.principals().unwrap().all.into_iter();
+    assert_eq!(
+        all.map(|it| (it.id, it.user)).collect::<Vec<_>>(),
+        [(id, user("alice", &[]))]
+    );
 }
 
 #[test]

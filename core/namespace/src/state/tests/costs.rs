@@ -182,7 +182,7 @@ fn crowded_volume(bench: &mut Bench<Counting>) -> (InodeId, Vec<SessionId>) {
     let mut batch = Batch::default();
     for &session in &sessions {
         batch.put(
-            keys::allowance(VolumeId::FIRST, session),
+            keys::allowance(VolumeId::FIRST, session, None),
             store::encode(&1_u64).unwrap(),
         );
     }

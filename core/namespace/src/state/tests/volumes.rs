@@ -40,16 +40,20 @@ fn usage(bench: &Bench) -> (u64, u64) {
     (bytes, inodes)
 }
 
-fn write(bench: &mut Bench, inode: InodeId, length: u64) -> Result<(), ErrorCode> {
-    let commit = WriteCommit {
+pub(super) fn write(bench: &mut Bench, inode: InodeId, length: u64) -> Result<(), ErrorCode> {
+    let commit = commit(length);
+    bench.change(NamespaceOp::CommitWrite { inode, commit }).map(|_| ())
+}
+
+pub(super) const fn commit(length: u64) -> WriteCommit {
+    WriteCommit {
         extend_to_bytes: Some(length),
         mtime: None,
         clear_suid: false,
         growing: false,
         cut: CutEpoch::NONE,
         sparse: false,
-    };
-    bench.change(NamespaceOp::CommitWrite { inode, commit }).map(|_| ())
+    }
 }
 
 fn rename(bench: &mut Bench, from: (InodeId, &str), to: (InodeId, &str)) -> Result<(), ErrorCode> {

@@ -1,0 +1,302 @@
+//! What administrators change about principals, roles and groups (decision 50).
+//!
+//! No name is used twice, so nobody inherits the entries that access lists have for a removed one.
+
+use dfs_common::access::{ADMIN, Subject, usual_roles};
+use dfs_common::principal::{Group, ROSTER_MAX};
+use dfs_common::{
+    AccessList, ErrorCode, MappedHost, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Reason,
+    Roster, Standing, Timestamp, User, UserId,
+};
+
+use super::applier::Applier;
+use super::machine::State;
+use super::people::{ProfileRow, SuspendedRow, profile};
+use super::rows::PAGE_ROWS;
+use super::users;
+use crate::command::Outcome;
+use crate::obstacle::{OpError, OpResult};
+use crate::store::{self, Rows, Store, StoreError, keys};
+
+#[derive(Debug, thiserror::Error)]
+enum Refusal<'a> {
+    #[error("there is no {0} {1}; see: dfs {0} list, dfs {0} add")]
+    Missing(&'static str, &'a PrincipalName),
+    #[error("there is no role {0}, so no access list can name it; an administrator can add it: dfs role add {0}")]
+    InList(&'a PrincipalName),
+    #[error("there is or was a {0} {1}; names are never used again")]
+    Exists(&'static str, &'a PrincipalName),
+    #[error("gid {0} is or was that of group {1}; choose another")]
+    GidTaken(u32, &'a PrincipalName),
+    #[error("gid {0} cannot be that of a group")]
+    Gid(u32),
+    #[error("{0} is the last enabled user with the role admin; give that role to somebody else first")]
+    LastAdmin(&'a PrincipalName),
+    #[error("every cluster has the role {0}; it cannot be {state}", state = .1.name())]
+    Usual(&'a PrincipalName, Standing),
+    #[error("{member} still has the {noun} {name}; see all who do: dfs {noun} show {name}")]
+    InUse {
+        noun: &'static str,
+        name: &'a PrincipalName,
+        member: &'a PrincipalName,
+    },
+    #[error("there are {ROSTER_MAX} roles and groups, with the removed ones; that is the limit")]
+    TooMany,
+}
+
+impl Reason for Refusal<'_> {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::Missing(..) => ErrorCode::NotFound,
+            Self::Exists(..) | Self::GidTaken(..) => ErrorCode::Exists,
+            Self::LastAdmin(_) | Self::Usual(..) => ErrorCode::NotPermitted,
+            Self::InList(_) | Self::Gid(_) | Self::InUse { .. } | Self::TooMany => ErrorCode::InvalidArgument,
+        }
+    }
+}
+
+fn roster<R: Rows + ?Sized>(rows: &R) -> Result<Roster, StoreError> {
+    Ok(store::get(rows, &keys::ROSTER)?.unwrap_or_default())
+}
+
+fn principal<R: Rows + ?Sized>(rows: &R, id: UserId, user: User) -> Result<Principal, StoreError> {
+    let ProfileRow { kind, is_removed } = profile(rows, id)?;
+    let standing = match (is_removed, user.disabled) {
+        (true, _) => Standing::Removed,
+        (false, true) => Standing::Disabled,
+        (false, false) => Standing::Enabled,
+    };
+    Ok(Principal {
+        id,
+        user,
+        kind,
+        standing,
+    })
+}
+
+fn principals<R: Rows + ?Sized>(rows: &R) -> Result<Principals, StoreError> {
+    let mut all = Vec::new();
+    let range = (keys::user(UserId(0)), keys::user(UserId(u64::MAX)));
+    store::for_each_row(rows, range, PAGE_ROWS, |(key, value)| {
+        let id = keys::first_id(&key).ok_or_else(|| StoreError::Broken("a user's key is short".into()))?;
+        all.push(principal(rows, UserId(id), store::decode(&key, &value)?)?);
+        Ok(())
+    })?;
+    let roster = roster(rows)?;
+    Ok(Principals { all, roster })
+}
+
+impl<S: Store> Applier<'_, S> {
+    pub(super) fn change_principals(
+        &mut self,
+        change: &PrincipalChange,
+        secret: [u8; 32],
+        now: Timestamp,
+    ) -> Result<Outcome, StoreError> {
+        let before = self.counters;
+        let done = match change {
+            PrincipalChange::Add(user, kind) => match self.add_principal((user, secret), kind, now) {
+                Ok(id) => return Ok(Outcome::UserAdded(Ok(id))),
+                Err(refused) => Err(refused),
+            },
+            PrincipalChange::Set(id, user, kind) => self.set_principal(*id, user, kind),
+            PrincipalChange::Remove(id, name) => self.remove_principal(*id, name),
+            PrincipalChange::AddRole(name) => self.change_roster(|known| add_role(known, name)),
+            PrincipalChange::SetRole(name, standing) => self.change_roster(|known| set_role(known, name, *standing)),
+            PrincipalChange::AddGroup(name, gid) => self.change_roster(|known| add_group(known, name, *gid)),
+            PrincipalChange::SetGroup(name, standing) => self.change_roster(|known| set_group(known, name, *standing)),
+        };
+        if done.is_err() {
+            self.counters = before;
+        }
+        self.administered(done)
+    }
+
+    fn add_principal(&mut self, new: (&User, [u8; 32]), kind: &PrincipalKind, now: Timestamp) -> OpResult<UserId> {
+        self.check_principal(new.0, kind, None)?;
+        let id = users::add(&mut self.rows, &mut self.counters, self.hasher, new, now)?;
+        let (kind, is_removed) = (kind.clone(), false);
+        self.rows
+            .put(keys::profile(id), store::encode(&ProfileRow { kind, is_removed })?);
+        Ok(id)
+    }
+
+    fn set_principal(&mut self, id: UserId, user: &User, kind: &PrincipalKind) -> OpResult<()> {
+        let before = self.present(id, &user.name)?;
+        if before.kind.noun() != kind.noun() {
+            return Err(Refusal::Missing(kind.noun(), &user.name).into());
+        }
+        self.check_principal(user, kind, Some(&before.user))?;
+        let (kind, is_removed) = (kind.clone(), false);
+        self.replace(&before, user, &ProfileRow { kind, is_removed })
+    }
+
+    fn remove_principal(&mut self, id: UserId, name: &PrincipalName) -> OpResult<()> {
+        let before = self.present(id, name)?;
+        let user = User {
+            disabled: true,
+            ..before.user.clone()
+        };
+        let (kind, is_removed) = (before.kind.clone(), true);
+        self.replace(&before, &user, &ProfileRow { kind, is_removed })
+    }
+
+    fn present(&self, id: UserId, name: &PrincipalName) -> OpResult<Principal> {
+        let user: Option<User> = store::get(&self.rows, &keys::user(id))?;
+        let found = user.map(|user| principal(&self.rows, id, user)).transpose()?;
+        let found = found.filter(|found| found.standing != Standing::Removed && found.user.name == *name);
+        Ok(found.ok_or(Refusal::Missing("user", name))?)
+    }
+
+    /// A role that the user has `before` may be from format 14, which had no roster.
+    fn check_principal(&self, user: &User, kind: &PrincipalKind, before: Option<&User>) -> OpResult<()> {
+        if let Some(map) = kind.map() {
+            map.check((user.uid, user.gid)).map_err(OpError::Answer)?;
+        }
+        let roster = roster(&self.rows)?;
+        let is_known = |role| roster.has_role(role) || before.is_some_and(|before| before.roles.contains(role));
+        match user.roles.iter().find(|role| !is_known(role)) {
+            Some(role) => Err(Refusal::Missing("role", role).into()),
+            None => Ok(()),
+        }
+    }
+
+    fn replace(&mut self, before: &Principal, user: &User, row: &ProfileRow) -> OpResult<()> {
+        let administers = |user: &User| user.is_admin() && !user.disabled;
+        if administers(&before.user) && !administers(user) {
+            let all = principals(&self.rows)?.all;
+            if !all
+                .iter()
+                .any(|other| other.id != before.id && administers(&other.user))
+            {
+                return Err(Refusal::LastAdmin(&user.name).into());
+            }
+        }
+        users::set(&mut self.rows, &mut self.counters, (before.id, user))?;
+        self.rows.put(keys::profile(before.id), store::encode(row)?);
+        Ok(())
+    }
+
+    fn change_roster(&mut self, change: impl FnOnce(&mut Principals) -> OpResult<()>) -> OpResult<()> {
+        let mut known = principals(&self.rows)?;
+        change(&mut known)?;
+        let roster = known.roster;
+        if roster.roles.len() + roster.groups.len() > ROSTER_MAX {
+            return Err(Refusal::TooMany.into());
+        }
+        self.rows.put(keys::ROSTER.to_vec(), store::encode(&roster)?);
+        let roles = roster
+            .roles
+            .into_iter()
+            .filter(|(_, standing)| *standing == Standing::Disabled);
+        let groups = roster
+            .groups
+            .into_values()
+            .filter(|group| group.standing == Standing::Disabled);
+        let suspended = SuspendedRow {
+            roles: roles.map(|(name, _)| name).collect(),
+            gids: groups.map(|group| group.gid).collect(),
+        };
+        if store::get::<SuspendedRow, _>(&self.rows, &keys::SUSPENDED)?.unwrap_or_default() != suspended {
+            self.rows.put(keys::SUSPENDED.to_vec(), store::encode(&suspended)?);
+            self.counters.capabilities_are_stale = true;
+            self.counters.access_changes += 1;
+        }
+        Ok(())
+    }
+}
+
+fn add_role(known: &mut Principals, name: &PrincipalName) -> OpResult<()> {
+    match known.roster.roles.insert(name.clone(), Standing::Enabled) {
+        Some(_) => Err(Refusal::Exists("role", name).into()),
+        None => Ok(()),
+    }
+}
+
+fn set_role(known: &mut Principals, name: &PrincipalName, standing: Standing) -> OpResult<()> {
+    if !known.roster.has_role(name) {
+        return Err(Refusal::Missing("role", name).into());
+    }
+    let is_refused = match standing {
+        Standing::Enabled => false,
+        Standing::Disabled => name.as_str() == ADMIN,
+        Standing::Removed => usual_roles().any(|usual| usual == *name),
+    };
+    if is_refused {
+        return Err(Refusal::Usual(name, standing).into());
+    }
+    check_unused(known, ("role", name), standing, |user| user.roles.contains(name))?;
+    known.roster.roles.insert(name.clone(), standing);
+    Ok(())
+}
+
+fn add_group(known: &mut Principals, name: &PrincipalName, gid: u32) -> OpResult<()> {
+    let groups = &mut known.roster.groups;
+    if groups.contains_key(name) {
+        return Err(Refusal::Exists("group", name).into());
+    }
+    if gid == 0 || gid >= dfs_common::id_map::UNMAPPED {
+        return Err(Refusal::Gid(gid).into());
+    }
+    if let Some((other, _)) = groups.iter().find(|(_, group)| group.gid == gid) {
+        return Err(Refusal::GidTaken(gid, other).into());
+    }
+    let standing = Standing::Enabled;
+    groups.insert(name.clone(), Group { gid, standing });
+    Ok(())
+}
+
+fn set_group(known: &mut Principals, name: &PrincipalName, standing: Standing) -> OpResult<()> {
+    let found = known.roster.present_groups().find(|(other, _)| *other == name);
+    let gid = found.ok_or(Refusal::Missing("group", name))?.1.gid;
+    check_unused(known, ("group", name), standing, |user| user.is_in(gid))?;
+    known.roster.groups.insert(name.clone(), Group { gid, standing });
+    Ok(())
+}
+
+/// A role or group can be removed only if nobody has it.
+fn check_unused(
+    known: &Principals,
+    (noun, name): (&'static str, &PrincipalName),
+    standing: Standing,
+    has: impl Fn(&User) -> bool,
+) -> OpResult<()> {
+    match known.present().find(|principal| has(&principal.user)) {
+        Some(principal) if standing == Standing::Removed => {
+            let member = &principal.user.name;
+            Err(Refusal::InUse { noun, name, member }.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+impl<S: Store> State<S> {
+    pub fn principals(&self) -> Result<Principals, StoreError> {
+        let _cache = self.cache.read();
+        principals(&self.store)
+    }
+
+    /// `None`: the principal is not a mapped host.
+    pub fn mapped_host(&self, id: UserId) -> Result<Option<MappedHost>, StoreError> {
+        let _cache = self.cache.read();
+        let user: Option<User> = store::get(&self.store, &keys::user(id))?;
+        Ok(match (user, profile(&self.store, id)?.kind) {
+            (Some(User { uid, gid, .. }), PrincipalKind::Host(map)) => Some(MappedHost { uid, gid, map }),
+            _ => None,
+        })
+    }
+
+    /// Finds mistakes in a new access list. An entry for an unknown role is harmless, so `apply`
+    /// need not check this again.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: the role that does not exist.
+    pub fn check_roles(&self, list: &AccessList) -> dfs_common::Result<()> {
+        let _cache = self.cache.read();
+        let roster = roster(&self.store)?;
+        list.entries.keys().try_for_each(|subject| match subject {
+            Subject::Role(role) if !roster.has_role(role) => Err(Refusal::InList(role).into()),
+            _ => Ok(()),
+        })
+    }
+}

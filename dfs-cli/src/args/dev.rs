@@ -1,0 +1,66 @@
+//! Arguments of `dfs dev`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::show::Format;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DevVerb {
+    /// Start a cluster and mount it; returns when it is healthy and mounted
+    Up {
+        /// An existing empty directory
+        mount_point: PathBuf,
+        /// The cluster's directory [default: $XDG_DATA_HOME/dfs/dev or ~/.local/share/dfs/dev]
+        #[arg(long, value_name = "DIR")]
+        data: Option<PathBuf>,
+        /// Metadata servers of a new cluster [default: 3]
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=9), value_name = "COUNT")]
+        meta: Option<u32>,
+        /// Storage nodes of a new cluster [default: 3]
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=64), value_name = "COUNT")]
+        storage: Option<u32>,
+        /// Key servers of a new cluster; with 0, clients share one key [default: 3]
+        #[arg(long, value_parser = clap::value_parser!(u32).range(0..=9), value_name = "COUNT")]
+        keys: Option<u32>,
+    },
+    /// List the processes of the cluster
+    Ps {
+        #[command(flatten)]
+        data: DataArgs,
+        /// Output format
+        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
+        output: Format,
+    },
+    /// Kill a process with kill -9: meta-1, storage-2, mount
+    Kill {
+        /// Name of the process, from `dfs dev ps`
+        name: String,
+        #[command(flatten)]
+        data: DataArgs,
+    },
+    /// Start a process again
+    Start {
+        /// Name of the process, from `dfs dev ps`
+        name: String,
+        #[command(flatten)]
+        data: DataArgs,
+    },
+    /// Unmount and stop everything; the files are kept for the next `up`
+    Down {
+        /// Unmount even if the mount is busy
+        #[arg(long, short)]
+        force: bool,
+        #[command(flatten)]
+        data: DataArgs,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct DataArgs {
+    /// The cluster's directory [default: the last one used, else $XDG_DATA_HOME/dfs/dev or
+    /// ~/.local/share/dfs/dev]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data: Option<PathBuf>,
+}

@@ -1,0 +1,69 @@
+//! Writes the credentials of a principal to a directory, where the authority's key is.
+
+use std::path::Path;
+
+use anyhow::Context;
+use dfs_common::config::ClusterConfig;
+use dfs_common::{CertificateIssue, PrincipalName, UserId};
+use dfs_crypto::Keyring;
+
+use crate::config::{self, Loaded};
+use crate::failure::{Failure, Outcome};
+use crate::files::{self, CLUSTER_FILE, USER_FILE};
+use crate::{init, output};
+
+fn print_credentials(name: &PrincipalName, to: &Path) {
+    output::line(&format!("{} has the credentials of {name}. Next:", to.display()));
+    output::line("  1. copy it to the machine that mounts, and let nobody else read its files");
+    output::line("  2. there: dfs mount --cluster cluster.toml MOUNTPOINT");
+}
+
+/// Checks what can be checked before anything changes.
+pub(super) fn check_target(loaded: &Loaded, to: &Path) -> Outcome<()> {
+    let directory = home(loaded);
+    if !directory.join("ca/ca.key").exists() {
+        return Err(Failure::new(format!(
+            "{} has no ca/: credentials are issued where dfs init ran; name that directory's cluster.toml with --cluster",
+            directory.display()
+        )));
+    }
+    match files::is_empty(to) {
+        Ok(false) => Err(Failure::new(format!(
+            "{} is not empty; name a new directory",
+            to.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+fn home(loaded: &Loaded) -> &Path {
+    loaded.path.parent().unwrap_or(Path::new("/"))
+}
+
+/// Writes everything that a mount of the user needs. `cluster.toml` comes last.
+pub(super) fn issue(
+    loaded: &Loaded,
+    (id, name, issue): (UserId, &PrincipalName, CertificateIssue),
+    to: &Path,
+) -> Outcome<()> {
+    let directory = home(loaded);
+    let credentials = to.join("credentials");
+    init::make_private(to)?;
+    init::make_private(&credentials)?;
+    let certificate = init::certify(&init::authority(directory)?, (id.into(), issue), &loaded.config)?;
+    files::replace(&credentials.join(USER_FILE), name.as_str())?;
+    certificate.save(&credentials).context("certificate")?;
+    if loaded.config.keys.is_empty() {
+        Keyring::from(&init::root_key(directory)?)
+            .save(&credentials)
+            .context("files.key")?;
+    }
+    let file = ClusterConfig {
+        credentials: "credentials".into(),
+        node: None,
+        ..loaded.config.clone()
+    };
+    config::write(&to.join(CLUSTER_FILE), &file)?;
+    print_credentials(name, to);
+    Ok(())
+}

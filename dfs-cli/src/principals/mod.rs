@@ -1,0 +1,9 @@
+//! `dfs user`, `dfs service`, `dfs host`, `dfs role` and `dfs group`.
+
+mod credentials;
+mod manage;
+mod roster;
+mod view;
+
+pub(crate) use manage::{host, service, user};
+pub(crate) use roster::{group, role};
