@@ -10,7 +10,7 @@
 
 pub(crate) mod known;
 pub(crate) mod lockers;
-mod reason;
+pub(crate) mod reason;
 mod returning;
 mod waiting;
 mod waits;
@@ -204,21 +204,24 @@ impl Mount {
 
     /// Releases an owner's locks, after the last descriptor through which it got them is closed.
     pub(crate) fn unlock_released(self: &Arc<Self>, file: &Arc<FileState>, owner: LockOwner) {
-        if !self.unlock_now(file, owner) {
-            self.unlock_in_background(file, owner, LockRange::WHOLE);
+        if self.unlock_now(file, owner) {
+            file.lockers.unlocked(owner);
+        } else {
+            self.unlock_in_background(file, owner);
         }
     }
 
     /// Repeats an unlock until the group has confirmed it, or the session is over.
-    fn unlock_in_background(self: &Arc<Self>, file: &Arc<FileState>, owner: LockOwner, range: LockRange) {
+    fn unlock_in_background(self: &Arc<Self>, file: &Arc<FileState>, owner: LockOwner) {
         let (mount, file) = (Arc::clone(self), Arc::clone(file));
         // Keeps the file open, since the caller may be about to close it.
         let used = self.using(&file);
         tokio::spawn(async move {
             let _used = used;
-            while mount.check_session(&file).is_ok() && mount.unlock(&file, owner, range).await.is_err() {
+            while mount.check_session(&file).is_ok() && mount.unlock(&file, owner, LockRange::WHOLE).await.is_err() {
                 tokio::time::sleep(PAUSE).await;
             }
+            file.lockers.unlocked(owner);
         });
     }
 

@@ -4,12 +4,17 @@
 //! it comes from, but fuser 0.19 does not pass that flag on. The calling thread stays in the system
 //! call until the request is answered, so `/proc/TID/syscall` names the call.
 
+use std::time::Duration;
+
 use dfs_client::LockWait;
 use dfs_common::{LockFamily, LockKind, LockRange};
 use fuser::LockOwner;
 
 /// The last byte that a file can have. The kernel uses it for "to the end".
 const KERNEL_END: u64 = i64::MAX as u64;
+
+const ASLEEP_TRIES: u32 = 250;
+const ASLEEP_PAUSE: Duration = Duration::from_micros(200);
 
 /// What is known about the system call behind a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,10 +60,20 @@ impl From<bool> for OnConflict {
 
 /// `thread` is 0 if this process cannot see the thread, for example one of another container.
 pub(crate) fn call_of(thread: u32, range: LockRange) -> Call {
-    let named = (thread != 0)
-        .then(|| std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok())
-        .flatten();
-    call_named(named.as_deref().unwrap_or_default(), range)
+    let named = (thread != 0).then(|| when_asleep(|| std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok()));
+    call_named(named.flatten().as_deref().unwrap_or_default(), range)
+}
+
+/// The kernel names the call only of a thread that sleeps. On a busy machine the request can arrive
+/// before its thread has got that far.
+fn when_asleep(mut read: impl FnMut() -> Option<String>) -> Option<String> {
+    for _ in 0..ASLEEP_TRIES {
+        match read() {
+            Some(named) if named.starts_with("running") => std::thread::sleep(ASLEEP_PAUSE),
+            named => return named,
+        }
+    }
+    None
 }
 
 /// Evaluates the contents of `/proc/TID/syscall`: the call's number and arguments.
@@ -153,6 +168,13 @@ mod tests {
             assert_eq!(call(unknown).family, LockFamily::Unknown);
             assert_eq!(call_named(unknown, PART).family, LockFamily::Record);
         }
+    }
+
+    #[test]
+    fn a_thread_that_still_runs_is_asked_again() {
+        let mut answers = ["running\n", "running\n", "73 0x9"].into_iter();
+        let named = when_asleep(|| answers.next().map(str::to_owned));
+        assert_eq!(named.as_deref(), Some("73 0x9"));
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! The calls for file locks. The decisions are made in [`crate::locks`].
 
-use dfs_common::{FileHandleId, FileLock, InodeId, LockFamily, LockKind, LockOwner, LockRange, Result};
+use dfs_common::{ErrorCode, FileHandleId, FileLock, InodeId, LockFamily, LockKind, LockOwner, LockRange, Result};
 use tokio_util::sync::CancellationToken;
 
 use super::Client;
 use crate::locks::LockWait;
+use crate::locks::reason::Reason;
 use crate::mount::Handle;
 
 impl Client {
@@ -25,16 +26,27 @@ impl Client {
         let id = handle;
         let handle = self.mount().leased_handle(id).await?;
         let owner = lock_owner(&handle, family, number);
-        handle.file.lockers.ask(owner, id);
         let wanted = FileLock {
             owner,
             range,
             kind,
             process,
         };
-        self.mount().lock(&handle.file, wanted, wait, stop).await?;
-        handle.file.lockers.lock(owner, id);
-        Ok(())
+        let lockers = &handle.file.lockers;
+        loop {
+            let asked = tokio::select! {
+                biased;
+                () = stop.cancelled() => return Err(ErrorCode::Interrupted.into()),
+                asked = lockers.ask(owner, id) => asked,
+                () = tokio::time::sleep_until(self.mount().deadline()) => {
+                    return Err(Reason::StillUnlocking(handle.file.inode).into());
+                }
+            };
+            self.mount().lock(&handle.file, wanted, wait, stop).await?;
+            if lockers.lock(owner, id, asked) {
+                return Ok(());
+            }
+        }
     }
 
     /// Releases what `number` has locked in the range.
@@ -46,9 +58,9 @@ impl Client {
     ) -> Result<()> {
         let handle = self.mount().leased_handle(handle).await?;
         let families: &[LockFamily] = match family {
-            LockFamily::Flock => &[LockFamily::Flock],
             // The family may be known for this request and have been unknown for the one that took
             // the lock, or the other way round.
+            LockFamily::Flock => &[LockFamily::Flock, LockFamily::Unknown],
             LockFamily::Record | LockFamily::Unknown => &[LockFamily::Record, LockFamily::Unknown],
         };
         let mut outcome = Ok(());

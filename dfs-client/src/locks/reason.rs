@@ -3,13 +3,15 @@
 use dfs_common::{ErrorCode, InodeId, LockRefusal};
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Reason {
+pub(crate) enum Reason {
     #[error("inode {inode} is locked by process {process}")]
     Conflict { inode: InodeId, process: u32 },
     #[error("inode {0} has too many locks")]
     Full(InodeId),
     #[error("process {process} waits for a lock whose owner waits for it")]
     Deadlock { process: u32 },
+    #[error("the metadata group has not confirmed an earlier unlock of inode {0}; see: dfs health")]
+    StillUnlocking(InodeId),
 }
 
 impl Reason {
@@ -30,6 +32,7 @@ impl dfs_common::Reason for Reason {
             Self::Conflict { .. } => ErrorCode::LockConflict,
             Self::Full(_) => ErrorCode::NoLocks,
             Self::Deadlock { .. } => ErrorCode::Deadlock,
+            Self::StillUnlocking(_) => ErrorCode::Timeout,
         }
     }
 }

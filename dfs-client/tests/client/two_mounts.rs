@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_client::{Client, IfExists, OpenMode, SyncScope};
+use dfs_client::{Client, IfExists, LockWait, OpenMode, SyncScope};
 use dfs_common::wire::lease::LEASE_OVER_MS;
 use dfs_common::wire::namespace::{Caller, RenameMode, SetAttributes};
-use dfs_common::{InodeId, ValidName};
+use dfs_common::{ErrorCode, InodeId, LockFamily, LockKind, LockRange, ValidName};
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use crate::harness::cluster::{Cluster, Servers};
 use crate::harness::run::options;
@@ -76,4 +77,47 @@ async fn an_append_does_not_wait_for_the_cut_of_a_mount_that_has_lost_its_lease(
     let waited = began.elapsed();
     assert!(waited < Duration::from_millis(LEASE_OVER_MS + 500), "{waited:?}");
     assert_eq!(writer.read(appending, 0, 100).await.unwrap(), b"one 2"[..]);
+}
+
+/// The kernel numbers the owner of a `flock` by the address of its open file, and uses that address
+/// again before the mount has heard of the release.
+#[tokio::test(start_paused = true)]
+async fn a_late_release_does_not_end_the_lock_of_the_next_owner_with_that_number() {
+    let cluster = Cluster::start(1, Servers::NEW, false);
+    let ((here, _), (there, _)) = (mount(&cluster, 1).await, mount(&cluster, 2).await);
+    let lock_file = name("lock");
+    let made = there.create(ROOT, InodeId::ROOT, &lock_file, 0o644, IfExists::Fail);
+    let (file, theirs) = made.await.unwrap();
+    there.fsync(theirs, SyncScope::All).await.unwrap();
+    let stop = CancellationToken::new();
+    let lock = async |client: &Client, handle, family| {
+        let wanted = (LockRange::WHOLE, LockKind::Exclusive);
+        let locked = client.lock(handle, (family, 7, 1), wanted, LockWait::Never, &stop);
+        locked.await.map_err(|error| error.code)
+    };
+    // While both mounts have locks, the group decides about them.
+    lock(&there, theirs, LockFamily::Record).await.unwrap();
+    let mode = OpenMode {
+        read: true,
+        ..OpenMode::default()
+    };
+    let open = async || here.open(file.inode, mode).await.unwrap().1;
+    for late_ms in [None].into_iter().chain((0..20).map(Some)) {
+        let (old, new) = (open().await, open().await);
+        lock(&here, old, LockFamily::Flock).await.unwrap();
+        let release = async {
+            if let Some(ms) = late_ms {
+                tokio::time::sleep(Duration::from_millis(ms)).await;
+            }
+            here.release(old).unwrap();
+        };
+        let ((), locked) = tokio::join!(biased; release, lock(&here, new, LockFamily::Flock));
+        locked.unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let second = lock(&there, theirs, LockFamily::Flock).await;
+        assert_eq!(second, Err(ErrorCode::LockConflict), "released after {late_ms:?} ms");
+        here.release(new).unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    lock(&there, theirs, LockFamily::Flock).await.unwrap();
 }

@@ -119,13 +119,16 @@ impl Sessions {
     }
 }
 
-/// Holds that another session wants, and since when.
+/// Holds that another session wants, and since when; and the files whose locks it wants.
 #[derive(Debug)]
-pub struct Wants(watch::Sender<BTreeMap<SessionId, (HoldEpoch, Instant)>>);
+pub struct Wants(
+    watch::Sender<BTreeMap<SessionId, (HoldEpoch, Instant)>>,
+    parking_lot::Mutex<BTreeMap<SessionId, Vec<InodeId>>>,
+);
 
 impl Default for Wants {
     fn default() -> Self {
-        Self(watch::Sender::new(BTreeMap::new()))
+        Self(watch::Sender::new(BTreeMap::new()), parking_lot::Mutex::default())
     }
 }
 
@@ -216,6 +219,10 @@ impl Cluster {
                     .and_then(|found| found.ok().map(|table| table.as_ref().clone()));
                 Ok(MetaResponse::Routing(table))
             }
+            MetaRequest::LocksWanted { session, .. } => {
+                let wanted = self.wants.1.lock().remove(&session);
+                Ok(MetaResponse::LocksWanted(wanted.unwrap_or_default()))
+            }
             other => panic!("no mount asks for {other:?}"),
         }
     }
@@ -258,7 +265,12 @@ impl Cluster {
         match obstacle {
             Obstacle::Held(hold) => self.end_hold(hold, until).await,
             Obstacle::Growing(growing) => self.find_length(growing, until).await,
-            Obstacle::Locks { .. } => panic!("no program locks files"),
+            Obstacle::Locks { inode, session } => {
+                assert!(Instant::now() < until, "the locks of inode {inode} are not returned");
+                self.wants.1.lock().insert(session, vec![inode]);
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                Ok(())
+            }
         }
     }
 
