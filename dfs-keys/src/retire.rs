@@ -30,7 +30,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const MOUNTS_POLL: Duration = Duration::from_millis(200);
 
 /// A scan rests this many times as long as it works, so that clients hardly notice it.
-const REST_TIMES: u32 = 9;
+const REST_TIMES: u32 = 19;
 
 type Fates = BTreeMap<KekVersion, Fate>;
 
@@ -127,15 +127,15 @@ impl KeyService {
     }
 
     async fn replace_keys(&self, volume: VolumeId, fates: &Fates, ring: &Keyring) -> Result<()> {
-        let mut position = Some(InodeId(0));
+        let mut position = Some(InodeId(0)..InodeId(u64::MAX));
         self.progress.lock().entry(volume).or_default().skipped = 0;
-        while let Some(after) = position {
+        while let Some(inodes) = position {
             let began = Instant::now();
             let versions = fates.keys().copied().collect();
             let scan = self.metadata.ask(KeyServerRequest::Scan {
                 volume,
                 versions,
-                after,
+                inodes,
             });
             let KeyServerAnswer::Files { files, next } = scan.await? else {
                 return Err(KeyError::Unexpected.into());

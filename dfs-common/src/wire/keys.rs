@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -274,11 +275,11 @@ pub enum KeyServerRequest {
         volume: VolumeId,
         floor: KekVersion,
     },
-    /// Files after `after` whose keys are wrapped by one of these versions.
+    /// The first files among `inodes` whose keys are wrapped by one of these versions.
     Scan {
         volume: VolumeId,
         versions: BTreeSet<KekVersion>,
-        after: InodeId,
+        inodes: Range<InodeId>,
     },
     KeyOf(InodeId),
     Replace(Vec<KeyReplacement>),
@@ -298,8 +299,8 @@ pub enum KeyServerAnswer {
     Behind(Option<(SessionId, String)>),
     Files {
         files: Vec<KeyOfFile>,
-        /// Where to continue. `None`: there are no more.
-        next: Option<InodeId>,
+        /// The inodes that are left to scan, if any.
+        next: Option<Range<InodeId>>,
     },
     /// `None`: it is not a regular file.
     KeyOf(Option<KeyOfFile>),

@@ -87,11 +87,11 @@ pub(super) async fn answer(
         KeyServerRequest::Scan {
             volume,
             versions,
-            after,
+            inodes,
         } => {
             shared.consensus.read_barrier().await?;
             return shared
-                .blocking(move |state| state.wrapped_by(volume, &versions, after))
+                .blocking(move |state| state.wrapped_by(volume, &versions, inodes))
                 .await;
         }
         KeyServerRequest::Announce => {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,7 +89,12 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn has_had_volume(&self, volume: VolumeId) -> bool;
     fn kek_floor(&self, volume: VolumeId) -> Result<KekVersion>;
     fn key_of(&self, inode: InodeId) -> Result<Option<KeyOfFile>>;
-    fn wrapped_by(&self, volume: VolumeId, versions: &BTreeSet<KekVersion>, after: InodeId) -> Result<KeyServerAnswer>;
+    fn wrapped_by(
+        &self,
+        volume: VolumeId,
+        versions: &BTreeSet<KekVersion>,
+        inodes: Range<InodeId>,
+    ) -> Result<KeyServerAnswer>;
     fn token(&self, id: TokenId) -> Result<Option<Token>>;
     fn tokens(&self, of: Option<UserId>) -> Result<Vec<TokenInfo>>;
     fn token_signer(&self) -> Result<Option<Vec<u8>>>;
@@ -256,8 +262,13 @@ impl<S: Store> Applied for State<S> {
         Ok(Self::key_of(self, inode)?)
     }
 
-    fn wrapped_by(&self, volume: VolumeId, versions: &BTreeSet<KekVersion>, after: InodeId) -> Result<KeyServerAnswer> {
-        let (files, next) = Self::wrapped_by(self, volume, versions, after)?;
+    fn wrapped_by(
+        &self,
+        volume: VolumeId,
+        versions: &BTreeSet<KekVersion>,
+        inodes: Range<InodeId>,
+    ) -> Result<KeyServerAnswer> {
+        let (files, next) = Self::wrapped_by(self, volume, versions, inodes)?;
         Ok(KeyServerAnswer::Files { files, next })
     }
 

@@ -5,6 +5,7 @@
 //! after that finds every file that needs such a version.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use dfs_common::wire::keys::{Announcement, FILE_KEYS_MAX, KeyOfFile, KeyReplacement};
 use dfs_common::{InodeId, KekVersion, KeyRevision, VolumeId};
@@ -112,27 +113,28 @@ impl<S: Store> State<S> {
         Ok(InodeRow::get(&self.store, inode)?.and_then(|row| key_of(inode, row)))
     }
 
-    /// One page of the files whose keys these versions wrap, and the inode after which to continue.
+    /// One page of the files whose keys these versions wrap, and the inodes that are left. Those
+    /// exclude all that are numbered later, or a scan would never end while files are being made.
     pub fn wrapped_by(
         &self,
         volume: VolumeId,
         versions: &BTreeSet<KekVersion>,
-        after: InodeId,
-    ) -> Result<(Vec<KeyOfFile>, Option<InodeId>), StoreError> {
-        let (from, end) = (InodeId(after.0.saturating_add(1)), InodeId(u64::MAX));
-        let rows = {
-            let _cache = self.cache.read();
-            self.store.scan(&keys::inode(from), &keys::inode(end), SCANNED_MAX)?
-        };
-        let (mut files, mut last) = (Vec::new(), None);
+        inodes: Range<InodeId>,
+    ) -> Result<(Vec<KeyOfFile>, Option<Range<InodeId>>), StoreError> {
+        let cache = self.cache.read();
+        let end = inodes.end.min(cache.counters.next_inode);
+        let from = inodes.start.min(end);
+        let rows = self.store.scan(&keys::inode(from), &keys::inode(end), SCANNED_MAX)?;
+        drop(cache);
+        let (mut files, mut left) = (Vec::new(), None);
         for (key, value) in rows {
             let Some(inode) = keys::inode_of(&key) else { continue };
             let is_wanted = |file: &KeyOfFile| {
                 file.volume == volume && !file.key.bytes.is_empty() && versions.contains(&file.key.version())
             };
             files.extend(key_of(inode, store::decode(&key, &value)?).filter(is_wanted));
-            last = Some(inode);
+            left = Some(inode.next()..end);
         }
-        Ok((files, last))
+        Ok((files, left))
     }
 }

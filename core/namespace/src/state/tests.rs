@@ -6,6 +6,7 @@ mod conflicts;
 mod costs;
 mod data_ids;
 mod decoders;
+mod file_keys;
 mod health;
 mod holds;
 mod locks;
