@@ -3,7 +3,8 @@ route:
   receiver: webhook
   group_by: [cluster, alertname]
   group_wait: 5s
-  group_interval: 1m
+  # An alert that joins a group waits this long.
+  group_interval: 10s
   repeat_interval: 4h
   routes:
     # Remove this route and its receiver if you do not use PagerDuty.

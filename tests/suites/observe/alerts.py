@@ -54,14 +54,14 @@ def expect(what, test, seconds):
 victims = [ask("status")["meta"]["leader"], "storage-1"]
 for name in victims:
     dev(f"kill {name}")
-expect(f"DfsNodeDown for {victims}", lambda: all(("DfsNodeDown", name) in firing for name in victims), 120)
+expect(f"DfsNodeDown for {victims}", lambda: all(("DfsNodeDown", name) in firing for name in victims), 45)
 for name in victims:
     dev(f"start {name}")
 expect("cleared", lambda: all(name != "DfsNodeDown" for name, _ in firing), 120)
 
 SLOW = "strace -f -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=230ms"
 tracer = start(*SLOW.split(), "-p", str(pid("storage-2")), **quiet)
-expect("DfsDiskSlow", lambda: ("DfsDiskSlow", "storage-2") in firing, 240)
+expect("DfsDiskSlow", lambda: ("DfsDiskSlow", "storage-2") in firing, 180)
 tracer.terminate()
 expect("cleared", lambda: ("DfsDiskSlow", "storage-2") not in firing, 300)
 

@@ -68,7 +68,7 @@ fn real_tools_get_what_they_expect() {
     let pictures = concat!(env!("CARGO_TARGET_TMPDIR"), "/screenshots");
     fs::create_dir_all(pictures).unwrap();
     let browser = format!("console browser {pictures}");
-    for line in ["why all", "top tmux", &browser, "collector", "alerts"] {
+    for line in ["why all", "top tmux", &browser, "collector", "load", "alerts"] {
         script(&DevCluster::up_alone(), line);
     }
 }

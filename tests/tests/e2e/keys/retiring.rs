@@ -97,33 +97,29 @@ fn a_rotation_under_load_survives_both_leaders_and_leaves_nothing_that_the_old_v
 #[ignore = "long: cargo xtask long access"]
 fn clients_hardly_notice_the_rotation_of_20_000_files() {
     const FILES: usize = 20_000;
-    let mut cluster = DevCluster::up_alone();
-    let (mount, other) = (cluster.mount.clone(), cluster.mount_again());
-    fill(&mount.join("old"), FILES);
-    let old = other.join("old");
     let p99 = |mut rounds: Vec<Duration>| {
         rounds.sort();
         rounds[rounds.len() * 99 / 100]
     };
     let mut ratios = Vec::new();
-    for round in 0..5 {
-        let load = |name: &str, during: &mut dyn FnMut()| {
-            p99(under_load(
-                &mount.join(format!("{name}-{round}")),
-                (&old, FILES),
-                during,
-            ))
-        };
+    // A cluster for each round, since the load adds files.
+    for _ in 0..5 {
+        let mut cluster = DevCluster::up_alone();
+        let (mount, old) = (cluster.mount.clone(), cluster.mount_again().join("old"));
+        fill(&mount.join("old"), FILES);
+        let load = |name: &str, during: &mut dyn FnMut()| p99(under_load(&mount.join(name), (&old, FILES), during));
+        // The servers are still busy with the new files, which would flatter the rotation.
+        load("settling", &mut || thread::sleep(Duration::from_secs(4)));
         let quiet = load("quiet", &mut || thread::sleep(Duration::from_secs(8)));
         let (began, mut said) = (Instant::now(), String::new());
         let busy = load("busy", &mut || said = rotate(&cluster, "/"));
         let said = said.lines().last().unwrap();
         println!("{said}: {:.1?}; p99 {busy:.1?}, before {quiet:.1?}", began.elapsed());
         ratios.push(busy.as_secs_f64() / quiet.as_secs_f64());
+        check(&cluster.mount_again().join("old"), FILES);
     }
     ratios.sort_by(f64::total_cmp);
     println!("ratios of p99: {ratios:.2?}");
-    check(&cluster.mount_again().join("old"), FILES);
     assert!(ratios[2] <= 1.3);
 }
 
