@@ -94,6 +94,11 @@ impl Source {
         let code = self.code();
         let mut found = Vec::new();
         for (start, after) in self.functions() {
+            // A trait can declare a function without a body.
+            let last_of_signature = code[start..].iter().find(|line| line.ends_with(['{', '}', ';']));
+            if last_of_signature.is_some_and(|line| line.ends_with(';')) {
+                continue;
+            }
             let end = format!("{}}}", " ".repeat(indent(&code[start])));
             let length = code[start..].iter().position(|line| *line == end).unwrap_or(0) + 1;
             if length > most {
@@ -239,6 +244,22 @@ mod tests {
             is_test: false,
             lines: text.lines().map(str::to_owned).collect(),
         }
+    }
+
+    #[test]
+    fn a_declaration_is_not_as_long_as_the_next_function() {
+        let text = "\
+trait Own {
+    fn declared(
+        &self,
+    );
+    fn long(
+        &self,
+    ) {
+        work();
+    }
+}";
+        assert_eq!(source(text).long_functions(3), ["a.rs:5 long has 5"]);
     }
 
     #[test]
