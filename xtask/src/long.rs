@@ -84,7 +84,7 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "access",
-        takes: "15 min",
+        takes: "20 min",
         what: "the whole access table on mounts; a rotation of 20,000 files; from PyPI and npm: OpenBao, an identity provider, JWT libraries, vectors",
         run: |more| {
             let vectors = "test --release --workspace --tests -- --include-ignored --nocapture vectors::";
@@ -95,7 +95,7 @@ const ALL: &[Long] = &[
     Long {
         name: "observe",
         takes: "50 min",
-        what: "Prometheus, an OTLP collector, tmux, Chromium with axe-core; an SLA of 30 min with 10 faults",
+        what: "Prometheus, an OTLP collector, rsyslog, tmux, Chromium with axe-core; an SLA of 30 min with 10 faults",
         run: |more| ignored_tests(&with(&["observe::"], more)),
     },
     Long {

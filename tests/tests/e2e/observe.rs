@@ -75,6 +75,12 @@ fn real_tools_get_what_they_expect() {
 
 #[test]
 #[ignore = "long: cargo xtask long observe"]
+fn rsyslog_ships_the_logs() {
+    script(&DevCluster::up(), "shipping");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long observe"]
 fn an_sla_of_half_an_hour_with_ten_faults() {
     script(&DevCluster::up_alone(), "sla 10 180");
 }
