@@ -1,4 +1,4 @@
-//! What a tool needs to get a certificate from the key service (decision 49).
+//! What a tool needs to get a certificate from the key service (docs/design/access.md).
 
 use dfs_common::Result;
 use dfs_common::config::ClusterConfig;

@@ -1,7 +1,7 @@
 //! What people look at: the web console, the screen of `dfs top`, and progress bars.
 //!
 //! Nothing here talks to a cluster. The console runs `dfs` commands with its own credentials, so it
-//! can do only what they can, and leaves the same audit records (decision 52).
+//! can do only what they can, and leaves the same audit records (docs/design/processes.md).
 
 mod commands;
 mod pages;

@@ -1,4 +1,4 @@
-//! How long a certificate is valid, and when it is renewed (decision 49).
+//! How long a certificate is valid, and when it is renewed (docs/design/access.md).
 
 use std::time::Duration;
 

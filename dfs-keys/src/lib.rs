@@ -1,6 +1,6 @@
 //! The key service: a small Raft group that keeps the key-encryption keys of all volumes. It is
 //! separate from the metadata group, because whoever stores wrapped keys must not be able to unwrap
-//! them (decision 48).
+//! them (docs/design/access.md).
 //!
 //! The replicated state (`vault`) contains only sealed keys. The master key that opens them never
 //! enters the log. Each server keeps its own copy (`masters`), wrapped by its own HSM (`wrapper`).
@@ -12,7 +12,7 @@
 //!   one. So the old log and its backups no longer open.
 //!
 //! Whoever can issue a certificate can get keys. So the key servers issue those too: to members
-//! (`members`), and to machines that join and users who log in (`guests`, decision 49).
+//! (`members`), and to machines that join and users who log in (`guests`).
 
 mod attempts;
 mod error;

@@ -1,5 +1,5 @@
 //! What processes remember of their recent work: `dfs why`, `dfs top`, `dfs logs` and `dfs trace`
-//! (decision 51).
+//! (docs/design/processes.md).
 
 mod logs;
 mod rows;

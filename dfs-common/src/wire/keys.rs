@@ -1,4 +1,5 @@
-//! Messages of the key service, and what key servers ask of the metadata group (decision 48).
+//! Messages of the key service, and what key servers ask of the metadata group
+//! (docs/design/access.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

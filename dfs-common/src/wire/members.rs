@@ -1,4 +1,5 @@
-//! How machines and people get certificates from the key service, and lose them (decision 49).
+//! How machines and people get certificates from the key service, and lose them
+//! (docs/design/access.md).
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,5 @@
 //! What a process tells about its recent work: spans, log lines, and what programs did on a mount
-//! (decision 51).
+//! (docs/design/processes.md).
 //!
 //! Each item has a *number*: the time in nanoseconds at which its process kept it, raised where
 //! needed so that numbers never repeat. A reader continues after the last number that it has seen,

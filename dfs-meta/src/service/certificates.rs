@@ -1,4 +1,5 @@
-//! Revokes certificates, and tells this server's endpoint which ones are valid (decision 49).
+//! Revokes certificates, and tells this server's endpoint which ones are valid
+//! (docs/design/access.md).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,8 +1,9 @@
 //! Directories in which mounts keep taking holds from each other. Pure.
 //!
 //! A mount gives up all its holds when another mount needs one of them, and then holds nothing for
-//! a while (decision 9). So a user who passes files from mount to mount would slow down all other
-//! users of these mounts. Nothing in such a directory is held while several mounts use it.
+//! a while (docs/design/client.md). So a user who passes files from mount to mount would slow down
+//! all other users of these mounts. Nothing in such a directory is held while several mounts use
+//! it.
 
 use std::num::NonZeroUsize;
 

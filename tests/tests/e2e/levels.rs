@@ -20,7 +20,7 @@ const BLOCK: usize = 4096;
 const HEALED_WITHIN: Duration = Duration::from_mins(1);
 
 /// Delay of every append on one node. Too short for the others to consider the node broken
-/// (decision 13).
+/// (docs/design/chains.md).
 const SLOW_US: u64 = 9_000;
 
 /// Delays every append of a node by `by_us` microseconds, until the tracer is dropped.
