@@ -1,4 +1,4 @@
-//! The figures that the requirements of dfs state, to the last digit that they give.
+//! Pins the figures of the example in docs/PLANNER.md.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use dfs_planner::{Availability, Deployment, EXAMPLE, FailureClass, Topology, k_of_n, rank};
@@ -7,14 +7,13 @@ use dfs_planner::{Availability, Deployment, EXAMPLE, FailureClass, Topology, k_o
 const RISKS: [(usize, &str, &str, &str, &str, &str); 5] = [
     (1, "Core1", "8.190", "critical", "byzantine", "65 %"),
     (2, "Cloud1", "3.744", "high", "omission", "72 %"),
-    // The requirements say 58 %, but their risk follows from 57 %.
     (3, "Core2", "3.192", "medium", "crash", "57 %"),
     (4, "Edge2", "2.400", "low", "omission", "50 %"),
     (5, "Edge1", "2.079", "low", "crash", "45 %"),
 ];
 
 #[test]
-fn the_five_nodes_have_the_risks_that_the_requirements_state() {
+fn example_nodes_are_ranked_by_risk() {
     let topology: Topology = toml::from_str(EXAMPLE).unwrap();
     let ranked = rank(topology.subjects());
     assert_eq!(ranked.len(), RISKS.len());
@@ -42,12 +41,12 @@ fn the_other_load_of_core2_gives_the_other_risk() {
 }
 
 #[test]
-fn replicas_and_availability_are_those_of_the_requirements() {
+fn replicas_and_availability_for_one_failure_match_the_example() {
     let node: Availability = "99.0".parse().unwrap();
     for (failure, replicas, quorum, availability) in [
         (FailureClass::Crash, 3, 2, "99.9702 %"),
         (FailureClass::Omission, 2, 1, "99.99 %"),
-        // The requirements say 99.97 % in one place. That is the figure of 2 of 3.
+        // Less than 2 of 3: both stop at the second failure, and four nodes fail more often.
         (FailureClass::Byzantine, 4, 3, "99.9408 %"),
     ] {
         let one = Deployment::new(failure, 1);

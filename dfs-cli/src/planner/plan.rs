@@ -107,8 +107,7 @@ fn notes(goal: &GoalArgs, classes: &[ClassView]) -> Vec<String> {
     let node = goal.node().node();
     if node.to_string() == "99 %" {
         notes.push(
-            "3 of 4 is 99.9408 %. The requirements of dfs also state 99.97 % for it: a slip, because that is the figure \
-             of 2 of 3."
+            "3 of 4 (99.9408 %) is below 2 of 3 (99.9702 %): both survive one failure, but more nodes can fail."
                 .to_owned(),
         );
     }

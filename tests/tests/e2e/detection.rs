@@ -14,8 +14,7 @@ use dfs_tests::history::Appender;
 use dfs_tests::{HostCluster, shell};
 use serde_json::Value;
 
-/// The requirement is one second. A machine that is also busy with a build may take a little
-/// longer.
+/// The target is one second. A machine that is also busy with a build may take a little longer.
 const STALL_MAX: Duration = Duration::from_millis(1_600);
 
 fn wait_for(what: &str, bound: Duration, mut so: impl FnMut() -> bool) {
