@@ -1,6 +1,6 @@
-//! Upgrades a server's data directory from the previous format (decision 44).
+//! Upgrades a server's data directory from any earlier format (docs/UPGRADING.md).
 //!
-//! The directory gets the new format's number before anything else changes, so the older program
+//! The directory gets the next format's number before anything else changes, so the older program
 //! refuses it from then on. The steps run in order, and each is durable before it is recorded as
 //! done. After a crash, the next start repeats the step that was interrupted, and no earlier one.
 
@@ -15,17 +15,20 @@ use crate::error::{ErrorCode, Reason};
 /// left of its own work. So one step writes new files, and a later one removes their sources.
 pub type UpgradeStep<'a> = &'a dyn Fn(&Path) -> io::Result<()>;
 
-/// The format that a program writes.
+/// The format that a program writes, and the way to it from every earlier one. The version is the
+/// length of that way, so there is no format without an upgrade.
 #[derive(Clone, Copy)]
 pub struct Format<'a> {
-    pub version: u32,
-    /// The steps that lead here from the previous version. `None`: that version is refused.
-    pub upgrade: Option<&'a [UpgradeStep<'a>]>,
+    /// The first format that is opened in place. It never rises.
+    pub oldest: u32,
+    /// For each later format, the steps that lead to it from the one before. A released list never
+    /// changes, because a directory may have recorded how many of its steps are done.
+    pub upgrades: &'a [&'a [UpgradeStep<'a>]],
 }
 
 impl std::fmt::Debug for Format<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Format({})", self.version)
+        write!(f, "Format({})", self.version())
     }
 }
 
@@ -53,8 +56,8 @@ pub enum FormatError {
     #[error("has format {found}, this program knows up to {known}: use a newer dfs")]
     Newer { found: u32, known: u32 },
     #[error(
-        "has format {found}, and this program cannot read formats before {oldest}: use an older dfs, or give an empty \
-         directory"
+        "has format {found}, and this program cannot read formats before {oldest}: start a new cluster, and copy the \
+         files into it with: dfs import --old-program OLD_DFS CLUSTER_DIRECTORY MOUNT"
     )]
     Older { found: u32, oldest: u32 },
     #[error("is partly upgraded to format {0}: start the dfs that began the upgrade, so that it finishes")]
@@ -73,44 +76,70 @@ impl Reason for FormatError {
     }
 }
 
-impl Format<'_> {
+impl<'a> Format<'a> {
+    pub const fn version(&self) -> u32 {
+        self.oldest + self.upgrades.len() as u32
+    }
+
     /// The mark of a directory that is completely in this format.
     pub const fn mark(&self) -> FormatMark {
         FormatMark {
-            format: self.version,
+            format: self.version(),
             upgrade_steps_done: None,
         }
+    }
+
+    /// Checks that a directory with the mark `found` has this format, or can be upgraded to it.
+    pub fn accepts(&self, found: FormatMark) -> Result<(), FormatError> {
+        let (done, found) = (found.upgrade_steps_done, found.format);
+        let (oldest, known) = (self.oldest, self.version());
+        if found > known {
+            return Err(FormatError::Newer { found, known });
+        }
+        if found < oldest {
+            return Err(FormatError::Older { found, oldest });
+        }
+        let is_known = |(mark, _): (FormatMark, _)| (mark.format, mark.upgrade_steps_done) == (found, done);
+        if done.is_some() && !self.steps().any(is_known) {
+            return Err(FormatError::Unfinished(found));
+        }
+        Ok(())
+    }
+
+    /// Every step in order, with the mark that a directory has while the step runs.
+    fn steps(&self) -> impl Iterator<Item = (FormatMark, UpgradeStep<'a>)> {
+        (self.oldest + 1..).zip(self.upgrades).flat_map(|(format, steps)| {
+            steps.iter().enumerate().map(move |(done, &step)| {
+                let upgrade_steps_done = Some(done);
+                let mark = FormatMark {
+                    format,
+                    upgrade_steps_done,
+                };
+                (mark, step)
+            })
+        })
     }
 
     /// Makes sure that a directory with the mark `found` has this format. A directory that is
     /// refused stays unchanged.
     pub fn ensure(&self, found: FormatMark, directory: &impl Upgradable) -> Result<(), FormatError> {
-        let (done, found, known) = (found.upgrade_steps_done, found.format, self.version);
-        let (steps, done) = match (known.checked_sub(found), done, self.upgrade) {
-            (None, ..) => return Err(FormatError::Newer { found, known }),
-            (Some(0), None, _) => return Ok(()),
-            (Some(0), Some(done), Some(steps)) if done < steps.len() => (steps, done),
-            (Some(1), None, Some(steps)) => (steps, 0),
-            (_, Some(_), _) => return Err(FormatError::Unfinished(found)),
-            (_, None, upgrade) => {
-                let oldest = known - u32::from(upgrade.is_some());
-                return Err(FormatError::Older { found, oldest });
-            }
-        };
+        self.accepts(found)?;
+        if found == self.mark() {
+            return Ok(());
+        }
+        let position = |mark: FormatMark| (mark.format, mark.upgrade_steps_done.unwrap_or(usize::MAX));
         let upgrade = || {
-            for (number, step) in steps.iter().enumerate().skip(done) {
+            for (mark, step) in self.steps().filter(|(mark, _)| position(*mark) >= position(found)) {
                 // Also before the first step: a killed server may have left unsynced data.
                 directory.sync()?;
-                directory.record(FormatMark {
-                    format: known,
-                    upgrade_steps_done: Some(number),
-                })?;
+                directory.record(mark)?;
                 step(directory.path())?;
             }
             directory.sync()?;
             directory.record(self.mark())
         };
-        upgrade().map_err(|source| FormatError::Upgrade { to: known, source })
+        let to = self.version();
+        upgrade().map_err(|source| FormatError::Upgrade { to, source })
     }
 }
 
@@ -121,8 +150,8 @@ mod tests {
     use super::*;
 
     const OLD: Format<'_> = Format {
-        version: 7,
-        upgrade: None,
+        oldest: 7,
+        upgrades: &[],
     };
 
     /// A directory with two files, each a number, on a machine that loses power.
@@ -150,14 +179,18 @@ mod tests {
             Ok(())
         }
 
-        /// Starts a made-up next version, which stores twice the number in the second file. Power
-        /// fails after `calls`; the bits of `kept` say which unsynced files survive.
-        fn start(&self, calls: u32, kept: u32) -> Result<(), FormatError> {
-            let convert = |_: &Path| self.call(|| self.live.update(|[old, _]| [old, old * 2]));
-            let remove = |_: &Path| self.call(|| self.live.update(|[_, new]| [0, new]));
+        /// Starts the made-up program of a version. Format 8 stores twice the number in the second
+        /// file, 9 needs no step, and 10 stores one more than that in the first file. Power fails
+        /// after `calls`; the bits of `kept` say which unsynced files survive.
+        fn start(&self, version: usize, calls: u32, kept: u32) -> Result<(), FormatError> {
+            let double = |_: &Path| self.call(|| self.live.update(|[old, _]| [old, old * 2]));
+            let remove_first = |_: &Path| self.call(|| self.live.update(|[_, new]| [0, new]));
+            let add_one = |_: &Path| self.call(|| self.live.update(|[_, old]| [old + 1, old]));
+            let remove_second = |_: &Path| self.call(|| self.live.update(|[new, _]| [new, 0]));
+            let upgrades: [&[UpgradeStep<'_>]; 3] = [&[&double, &remove_first], &[], &[&add_one, &remove_second]];
             let next = Format {
-                version: 8,
-                upgrade: Some(&[&convert, &remove]),
+                upgrades: &upgrades[..version - 7],
+                ..OLD
             };
             self.calls_left.set(calls);
             let outcome = next.ensure(self.mark.get(), self);
@@ -189,22 +222,26 @@ mod tests {
         }
     }
 
+    /// Two programs lose their power at any points, and a later one finishes their work.
     #[test]
-    fn an_upgrade_survives_two_power_cuts_at_any_points() {
-        let cuts = || (0..10).flat_map(|calls| (0..4).map(move |kept| (calls, kept)));
+    fn upgrades_add_up_and_survive_two_power_cuts_at_any_points() {
+        let content = |version| [[21, 0], [0, 42], [0, 42], [43, 0]][version - 7];
+        let cuts = || {
+            (8..=10).flat_map(|version| (0..16).flat_map(move |calls| (0..4).map(move |kept| (version, calls, kept))))
+        };
         for both in cuts().flat_map(|first| cuts().map(move |second| [first, second])) {
             let model = Model::new();
-            for (calls, kept) in both {
-                if model.start(calls, kept).is_ok() {
-                    assert_eq!(model.live.get(), [0, 42], "{both:?}");
+            for (version, calls, kept) in both {
+                if model.start(version, calls, kept).is_ok() {
+                    assert_eq!(model.live.get(), content(version), "{both:?}");
                 }
                 if OLD.ensure(model.mark.get(), &model).is_ok() {
-                    assert_eq!(model.live.get(), [21, 0], "{both:?}");
+                    assert_eq!(model.live.get(), content(7), "{both:?}");
                 }
             }
-            model.start(u32::MAX, 0).unwrap();
-            assert_eq!(model.live.get(), [0, 42], "{both:?}");
-            model.start(0, 0).unwrap();
+            model.start(10, u32::MAX, 0).unwrap();
+            assert_eq!(model.live.get(), content(10), "{both:?}");
+            model.start(10, 0, 0).unwrap();
         }
     }
 
@@ -213,6 +250,7 @@ mod tests {
         for (format, upgrade_steps_done, expected) in [
             (9, None, "use a newer dfs"),
             (6, None, "formats before 7"),
+            (6, None, "dfs import --old-program"),
             (7, Some(1), "partly upgraded to format 7"),
             (8, Some(2), "partly upgraded to format 8"),
         ] {
@@ -221,7 +259,7 @@ mod tests {
                 format,
                 upgrade_steps_done,
             });
-            let error = model.start(100, 0).unwrap_err().to_string();
+            let error = model.start(8, 100, 0).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains('\n'), "{error}");
             assert_eq!(model.calls_left.get(), 100);
         }

@@ -56,7 +56,7 @@ pub struct LockedDirectory {
 
 impl LockedDirectory {
     /// Creates the directory if it does not exist, locks it, and checks or records its owner.
-    /// Upgrades it if it has the format before `format`.
+    /// Upgrades it if it has an earlier format.
     pub fn open(format: Format<'_>, path: &Path, cluster: ClusterId, node: NodeName) -> Result<Self, Unusable> {
         fs::create_dir_all(path).map_err(Unusable::Create)?;
         let directory = Self {
@@ -103,6 +103,13 @@ impl Upgradable for LockedDirectory {
         };
         replace_json(&self.path.join(NODE_FILE), &content)
     }
+}
+
+/// Checks that a program of this format can open the directory, and changes nothing. Whatever else
+/// is wrong with it, [`LockedDirectory::open`] reports.
+pub fn check_format(format: Format<'_>, path: &Path) -> Result<(), FormatError> {
+    let bytes = fs::read(path.join(NODE_FILE)).unwrap_or_default();
+    serde_json::from_slice(&bytes).map_or(Ok(()), |found: NodeFile| format.accepts(found.mark))
 }
 
 fn lock(file: &Path) -> Result<File, Unusable> {
@@ -160,8 +167,8 @@ mod tests {
     use super::*;
 
     const CURRENT: Format<'_> = Format {
-        version: 7,
-        upgrade: None,
+        oldest: 7,
+        upgrades: &[],
     };
 
     #[test]
@@ -191,29 +198,30 @@ mod tests {
             _ => interrupt(),
         };
         let next = Format {
-            version: CURRENT.version + 1,
-            upgrade: Some(&[&convert, &remove]),
+            upgrades: &[&[&convert, &remove]],
+            ..CURRENT
         };
         let after_next = Format {
-            version: CURRENT.version + 2,
-            ..next
+            upgrades: &[&[&convert, &remove], &[]],
+            ..CURRENT
         };
-        for too_new in [after_next, Format { upgrade: None, ..next }] {
-            let error = open(too_new, 1).unwrap_err();
-            assert!(
-                error.contains("cannot read formats before") && !error.contains('\n'),
-                "{error}"
-            );
-        }
+        let unrelated = Format { oldest: 8, ..CURRENT };
+        let error = open(unrelated, 1).unwrap_err();
+        assert!(
+            error.contains("cannot read formats before") && !error.contains('\n'),
+            "{error}"
+        );
+        assert_eq!(check_format(unrelated, path).unwrap_err().to_string(), error);
+        check_format(after_next, path).unwrap();
         assert!(open(next, 2).unwrap_err().contains("Foreign"));
         open(CURRENT, 1).unwrap();
         for _ in 0..2 {
             assert!(open(next, 1).unwrap_err().contains("interrupted"));
             assert!(open(CURRENT, 1).unwrap_err().contains("newer dfs"));
-            assert!(open(after_next, 1).unwrap_err().contains("partly upgraded"));
+            assert!(open(unrelated, 1).unwrap_err().contains("partly upgraded"));
         }
-        open(next, 1).unwrap();
-        open(next, 1).unwrap();
+        open(after_next, 1).unwrap();
+        open(after_next, 1).unwrap();
         assert_eq!(calls.get(), 4);
         assert_eq!(fs::read(path.join("new")).unwrap(), b"CONTENT");
         assert!(!path.join("old").exists());

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,10 +29,10 @@ use crate::service::KeyService;
 use crate::wrapper::Wrapper;
 use crate::{retire, upkeep};
 
-/// Version of everything in the data directory.
+/// Covers everything in the data directory. To change that, append an upgrade (docs/UPGRADING.md).
 const FORMAT: Format<'_> = Format {
-    version: 1,
-    upgrade: None,
+    oldest: 1,
+    upgrades: &[],
 };
 
 /// The log is short, since keys change rarely.
@@ -58,7 +59,16 @@ impl KeyServer {
     ///
     /// # Errors
     /// One line that names the fault in the directory, the credentials or the port.
-    pub async fn start(config: &ClusterConfig, node: &NodeSection, listen: SocketAddr) -> Result<Self> {
+    pub fn start<'a>(
+        config: &'a ClusterConfig,
+        node: &'a NodeSection,
+        listen: SocketAddr,
+    ) -> Pin<Box<dyn Future<Output = Result<Self>> + 'a>> {
+        // Boxed, so that the server's tasks are compiled in this crate, which is optimised.
+        Box::pin(Self::open(config, node, listen))
+    }
+
+    async fn open(config: &ClusterConfig, node: &NodeSection, listen: SocketAddr) -> Result<Self> {
         let credentials = Credentials::load(&config.credentials)?;
         let (cluster, name) = (credentials.cluster(), credentials.name());
         let me = MetaId(name.number);

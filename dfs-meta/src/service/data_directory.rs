@@ -9,22 +9,21 @@ use dfs_disk::directory::{LOCK_FILE, LockedDirectory, NODE_FILE, Unusable};
 
 use super::error::StartError;
 
-/// Version of everything in the directory: its layout, the log's commands and the rows.
-const FORMAT: u32 = 15;
-
+/// Covers everything in the directory: its layout, the log's commands and the rows. To change any
+/// of that, append an upgrade (docs/UPGRADING.md).
 const CURRENT: Format<'_> = Format {
-    version: FORMAT,
-    // Format 15 only adds commands and rows, which an older program must not meet.
-    upgrade: Some(&[]),
+    oldest: 14,
+    upgrades: &[
+        // 15 only adds commands and rows, which an older program must not meet.
+        &[],
+    ],
 };
 
-/// The oldest format that a later program upgrades.
-const FIRST_UPGRADABLE: u32 = 14;
-
-const _: () = assert!(
-    CURRENT.version <= FIRST_UPGRADABLE || CURRENT.upgrade.is_some(),
-    "a new format needs an upgrade; see FORMATS.md"
-);
+/// Checks that this program can open the format of a data directory, and changes nothing.
+pub fn check_format(path: &Path) -> Result<(), StartError> {
+    let path = path.to_path_buf();
+    dfs_disk::directory::check_format(CURRENT, &path).map_err(|source| StartError::Format { path, source })
+}
 
 /// An opened data directory. Dropping it releases the lock.
 #[derive(Debug)]
@@ -32,7 +31,7 @@ pub(super) struct DataDirectory(LockedDirectory);
 
 impl DataDirectory {
     /// Creates the directory if it does not exist, locks it, and checks or records its owner.
-    /// Upgrades it if it has the previous format.
+    /// Upgrades it if it has an earlier format.
     pub(super) fn open(path: &Path, cluster: ClusterId, node: NodeName) -> Result<Self, StartError> {
         let opened = LockedDirectory::open(CURRENT, path, cluster, node);
         opened
@@ -124,11 +123,14 @@ mod tests {
         let text = fs::read_to_string(path.join(NODE_FILE)).unwrap();
         fs::write(
             path.join(NODE_FILE),
-            text.replace(&format!("\"format\": {FORMAT}"), &format!("\"format\": {}", FORMAT + 1)),
+            text.replace(
+                &format!("\"format\": {}", CURRENT.version()),
+                &format!("\"format\": {}", CURRENT.version() + 1),
+            ),
         )
         .unwrap();
         let error = open(cluster, node).unwrap_err();
-        assert!(error.contains(&format!("format {}", FORMAT + 1)), "{error}");
+        assert!(error.contains(&format!("format {}", CURRENT.version() + 1)), "{error}");
         fs::write(path.join(NODE_FILE), "{").unwrap();
         assert!(open(cluster, node).unwrap_err().contains("node.json"));
     }

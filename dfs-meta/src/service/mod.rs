@@ -55,6 +55,7 @@ mod wire;
 mod witness;
 
 pub use clock::Moment;
+pub use data_directory::check_format;
 pub use error::StartError;
 pub use leader::{Leases, Moves, Quorum};
 pub use server::{MetaOptions, MetaServer};

@@ -13,16 +13,13 @@ use crate::store::ChunkStore;
 
 /// The directory and its store have one version, so one upgrade covers both.
 const CURRENT: Format<'_> = Format {
-    version: ChunkStore::FORMAT_VERSION,
-    upgrade: None,
+    oldest: 5,
+    upgrades: &[],
 };
 
-/// The oldest format that a later program upgrades.
-const FIRST_UPGRADABLE: u32 = 5;
-
 const _: () = assert!(
-    CURRENT.version <= FIRST_UPGRADABLE || CURRENT.upgrade.is_some(),
-    "a new format needs an upgrade; see FORMATS.md"
+    CURRENT.version() == ChunkStore::FORMAT_VERSION,
+    "a new format needs an upgrade; see docs/UPGRADING.md"
 );
 
 /// A data directory that this process has locked. Dropping it releases the lock.
@@ -31,7 +28,7 @@ pub(crate) struct DataDirectory(LockedDirectory);
 
 impl DataDirectory {
     /// Locks the directory for this node of this cluster; creates it if it is missing, and upgrades
-    /// it if it has the previous format.
+    /// it if it has an earlier format.
     pub(crate) fn open(path: &Path, cluster: ClusterId, name: NodeName) -> Result<Self> {
         let opened = LockedDirectory::open(CURRENT, path, cluster, name);
         opened.map(Self).map_err(|why| refusal(why, path, cluster, name))
