@@ -16,6 +16,7 @@ use crate::{config, runtime};
 
 pub(crate) fn run(arguments: &HealthArgs) -> Outcome {
     match &arguments.verb {
+        None if arguments.detail.is_some() => show(&arguments.show, print_findings),
         None => show(&arguments.show, print_codes),
         Some(HealthVerb::Detail(show_args)) => show(show_args, print_findings),
         Some(HealthVerb::Explain { code, output }) => print_explanation(*code, *output),

@@ -46,21 +46,24 @@ impl Visit for Fields {
 pub(crate) fn json(event: &Event<'_>, left_out: u64) -> String {
     let mut fields = Fields::default();
     event.record(&mut fields);
-    let Fields(mut fields) = fields;
-    let mut number = |name| {
+    let Fields(fields) = fields;
+    let number = |name| {
         let value = fields.get(name)?;
-        let number = value.as_u64().or_else(|| value.as_str()?.parse().ok())?;
-        fields.remove(name).map(|_| Value::from(number))
+        value.as_u64().or_else(|| value.as_str()?.parse().ok()).map(Value::from)
     };
     let (chain, inode, now) = (number("chain"), number("inode"), moment::now());
     let time = output::utc(now).replace('Z', &format!(".{:06}Z", now.to_parts().1 / 1_000));
     let members = [
-        ("time", Some(time.into())),
+        ("time", Some(time.as_str().into())),
+        ("timestamp", Some(time.into())),
         ("level", Some(event.metadata().level().as_str().into())),
         ("role", OWN.get().map(|(role, _)| role.as_str().into())),
         ("node", OWN.get().map(|(_, node)| node.as_str().into())),
         ("target", Some(event.metadata().target().into())),
-        ("message", Some(fields.remove("message").unwrap_or_else(|| "".into()))),
+        (
+            "message",
+            Some(fields.get("message").cloned().unwrap_or_else(|| "".into())),
+        ),
         ("trace", trace::current().map(|trace| trace.id.to_string().into())),
         ("principal", trace::asker().map(|asker| asker.to_string().into())),
         ("chain", chain),
@@ -86,6 +89,7 @@ pub(crate) fn readable(line: &Value) -> String {
         .as_object()
         .into_iter()
         .flatten()
+        .filter(|(name, _)| !["message", "chain", "inode"].contains(&name.as_str()) || line.get(name).is_none())
         .map(|(name, value)| (name.as_str(), value));
     parts.extend(
         others
@@ -99,13 +103,14 @@ pub(crate) fn readable(line: &Value) -> String {
 mod tests {
     /// Name, type, whether every line has it, and meaning. An end-to-end test checks real lines
     /// against the printed table.
-    const SCHEMA: [(&str, &str, &str, &str); 12] = [
+    const SCHEMA: [(&str, &str, &str, &str); 13] = [
         (
             "time",
             "string",
             "yes",
             "RFC 3339 in UTC, with microseconds, by the clock of that machine",
         ),
+        ("timestamp", "string", "yes", "the same as `time`"),
         ("level", "string", "yes", "`ERROR`, `WARN`, `INFO`, `DEBUG` or `TRACE`"),
         (
             "role",
@@ -141,7 +146,12 @@ mod tests {
             "no",
             "how many lines of the same kind were left out before it",
         ),
-        ("fields", "object", "yes", "further values, which may change"),
+        (
+            "fields",
+            "object",
+            "yes",
+            "`message`, `chain`, `inode` and further values, which may change",
+        ),
     ];
 
     const INTRODUCTION: &str = "\

@@ -335,15 +335,15 @@ impl AdminClient {
 
     /// What the scrub of a node's data has found.
     pub async fn scrub_report(&self, node: StorageId) -> Result<ScrubReport> {
-        self.scrub(node, StorageRequest::Scrub { start: false }).await
+        self.ask_scrub(node, StorageRequest::Scrub { start: false }).await
     }
 
     /// Begins a new round of the scrub.
     pub async fn start_scrub(&self, node: StorageId) -> Result<ScrubReport> {
-        self.scrub(node, StorageRequest::Scrub { start: true }).await
+        self.ask_scrub(node, StorageRequest::Scrub { start: true }).await
     }
 
-    async fn scrub(&self, node: StorageId, request: StorageRequest) -> Result<ScrubReport> {
+    async fn ask_scrub(&self, node: StorageId, request: StorageRequest) -> Result<ScrubReport> {
         let table = self.table().await?;
         match self.storage(&table, node, &request).await? {
             StorageResponse::Scrub(report) => Ok(report),
@@ -352,6 +352,18 @@ impl AdminClient {
     }
 
     /// The chunks of a chain on one node, after `after`. The `bool` is true if there are no more.
+    pub async fn list_chunks(
+        &self,
+        node: StorageId,
+        chain: ChainId,
+        after: Option<ChunkId>,
+        limit: u32,
+        depth: impl Into<Depth>,
+    ) -> Result<(Vec<ChunkSummary>, bool)> {
+        let depth = depth.into();
+        self.page(&self.table().await?, node, chain, after, limit, depth).await
+    }
+
     async fn page(
         &self,
         table: &RoutingTable,
@@ -399,7 +411,8 @@ impl AdminClient {
     }
 
     /// Compares every chunk of a chain on its serving members.
-    pub async fn verify_chain(&self, chain: ChainId, depth: Depth) -> Result<ChainReport> {
+    pub async fn verify_chain(&self, chain: ChainId, depth: impl Into<Depth>) -> Result<ChainReport> {
+        let depth = depth.into();
         let table = self.table().await?;
         let info = table.chain(chain).cloned().ok_or(Reason::NoChain(chain))?;
         let (mut tasks, mut nodes) = (tokio::task::JoinSet::new(), HashMap::new());

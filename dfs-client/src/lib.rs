@@ -43,6 +43,15 @@
 //! requests to chains), `data` (reader, writer and truncate, around `dfs-file`), `mount` (what
 //! all files share), `locks` (of files), `executing` (programs that run from files), `client` and
 //! `listing` (the calls), `conflicts` (two versions of one file), `admin` and `verify` (for tools).
+#![cfg_attr(
+    test,
+    allow(
+        clippy::fn_params_excessive_bools,
+        clippy::too_many_lines,
+        clippy::disallowed_methods,
+        reason = "rules for the product"
+    )
+)]
 
 pub mod admin;
 mod chunks;
@@ -50,6 +59,7 @@ mod client;
 mod clock;
 pub mod conflicts;
 mod data;
+mod earlier;
 mod executing;
 mod keys;
 mod listing;
@@ -68,6 +78,7 @@ pub use admin::AdminClient;
 pub use client::{Client, OpenDirectory};
 pub use data::allocate::Allocation;
 pub use data::holes::Seek;
+pub use dfs_file::retry;
 pub use keys::Keys;
 pub use locks::LockWait;
 pub use meta::{KernelCache, Showing};

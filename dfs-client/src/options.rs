@@ -64,11 +64,16 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
-    pub fn new(config: ClusterConfig, credentials: Credentials, keyring: Keyring, label: impl Into<String>) -> Self {
+    pub fn new(
+        config: ClusterConfig,
+        credentials: Credentials,
+        keyring: impl Into<Keyring>,
+        label: impl Into<String>,
+    ) -> Self {
         Self {
             config,
             credentials,
-            keyring,
+            keyring: keyring.into(),
             label: label.into(),
             token: None,
             listen: None,

@@ -4,6 +4,7 @@
 //! `chain verify` compares replicas without a key. This check also finds what checksums cannot: a
 //! block that was sealed for another place or with another key.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use dfs_common::{
     BlockIndex, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, ErrorCode, Level, Result, RoutingTable, SessionId,
     StorageId,
 };
+use dfs_crypto::RootKey;
 use dfs_crypto::block::BlockCipher;
 use tokio::time::Instant;
 
@@ -55,6 +57,25 @@ impl FileReport {
     }
 }
 
+/// What opens the files that are verified.
+#[derive(Clone, Copy, Debug)]
+pub enum KeySource<'a> {
+    Keys(&'a Keys),
+    Root(&'a RootKey),
+}
+
+impl<'a, K: Borrow<Keys>> From<&'a K> for KeySource<'a> {
+    fn from(keys: &'a K) -> Self {
+        Self::Keys(keys.borrow())
+    }
+}
+
+impl<'a> From<&'a RootKey> for KeySource<'a> {
+    fn from(root: &'a RootKey) -> Self {
+        Self::Root(root)
+    }
+}
+
 /// One chunk on one replica.
 struct Found {
     version: ChunkVersion,
@@ -70,7 +91,15 @@ impl AdminClient {
     /// # Errors
     /// `InvalidArgument` if it is not a regular file, and problems with the routing table or the
     /// key. Problems with a replica are in the report.
-    pub async fn verify_file(&self, attributes: &Attributes, keys: &Keys) -> Result<FileReport> {
+    pub async fn verify_file(&self, attributes: &Attributes, keys: impl Into<KeySource<'_>>) -> Result<FileReport> {
+        let derived;
+        let keys = match keys.into() {
+            KeySource::Keys(keys) => keys,
+            KeySource::Root(root) => {
+                derived = self.keys(root.into());
+                &derived
+            }
+        };
         let places = self.locate(attributes).await?;
         let mut table = self.table().await?;
         let mut report = FileReport::default();

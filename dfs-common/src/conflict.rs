@@ -97,6 +97,12 @@ impl ConflictState {
     pub const fn is_resolved(&self) -> bool {
         matches!(self, Self::Resolved { .. })
     }
+
+    #[deprecated(note = "use `is_resolved`")]
+    #[must_use]
+    pub const fn is_settled(&self) -> bool {
+        self.is_resolved()
+    }
 }
 
 /// How a conflict was resolved.
@@ -112,6 +118,9 @@ pub enum Resolution {
     /// A program merged the two.
     Application,
 }
+
+/// The name that programs for release af4d57e use.
+pub use Resolution as Settlement;
 
 impl fmt::Display for Resolution {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -138,6 +147,9 @@ pub enum Verdict {
 
 /// Number of resolved conflicts kept per file, in addition to those of the last hour.
 pub const MAX_RESOLVED: usize = 16;
+
+#[deprecated(note = "use `MAX_RESOLVED`")]
+pub const MAX_SETTLED: usize = MAX_RESOLVED;
 
 /// A conflict with the path of its file, if the file has one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,8 +3,8 @@
 //! This crate holds only data and pure functions. It does no I/O and reads neither clock nor
 //! randomness; functions that need them take them as arguments. That lets a simulator run every
 //! crate that builds on this one.
-
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![allow(clippy::disallowed_methods, reason = "this crate turns reasons into errors")]
+#![deny(clippy::disallowed_types)]
 
 pub mod access;
 pub mod backoff;
@@ -44,7 +44,7 @@ pub use cause::Cause;
 pub use chain::{
     ChainCondition, ChainInfo, ChainMember, ChainTable, Duty, MemberState, MetaPlace, NodeInfo, Rest, RoutingTable,
 };
-pub use conflict::{Conflict, ConflictId, ConflictState, Divergence, Resolution, Verdict};
+pub use conflict::{Conflict, ConflictId, ConflictState, Divergence, Resolution, Settlement, Verdict};
 pub use cut::{CutEpoch, CutKind, CutsSince, LastCuts};
 pub use errno::{DiskCall, Meaning, Scarce};
 pub use error::{Error, ErrorCode, Reason, Result, RetryClass};

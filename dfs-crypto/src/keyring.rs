@@ -71,6 +71,12 @@ impl From<&RootKey> for Keyring {
     }
 }
 
+impl From<RootKey> for Keyring {
+    fn from(root: RootKey) -> Self {
+        Self::from(&root)
+    }
+}
+
 impl Keyring {
     /// Reads `files.key`. Directories that were made before it existed have `root.key`.
     pub fn load(directory: &Path, library: CipherLibrary) -> Result<Self> {

@@ -16,6 +16,8 @@ pub struct Finding {
     pub subject: String,
     /// What is wrong, with the names of what is concerned.
     pub detail: String,
+    /// The same as `detail`, for programs that know it by this name.
+    what: String,
     /// What to do about it.
     pub remedy: String,
     /// For how much longer it is muted. `None`: it is not muted.
@@ -29,6 +31,7 @@ impl Finding {
             code,
             severity: explain(code).severity,
             subject: subject.into(),
+            what: detail.clone(),
             detail,
             remedy,
             muted_seconds: None,

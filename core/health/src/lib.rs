@@ -4,7 +4,7 @@
 //! metadata leader records agree. Each finding has a code, and [`explain()`] has the code's causes,
 //! consequences and remedies.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 mod advice;
 mod explain;

@@ -11,6 +11,9 @@ use super::show::{ClusterArgs, Format, ShowArgs};
 pub(crate) struct HealthArgs {
     #[command(subcommand)]
     pub(crate) verb: Option<HealthVerb>,
+    /// `detail` after an option, where clap does not look for a verb
+    #[arg(value_parser = ["detail"], hide = true)]
+    pub(crate) detail: Option<String>,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
 }

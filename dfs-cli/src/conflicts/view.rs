@@ -30,6 +30,8 @@ pub(super) struct ConflictView {
     ranges_of: &'static str,
     ranges: Vec<RangeView>,
     resolved: Option<ResolutionView>,
+    /// The same as `resolved`, for programs that know it by this name.
+    settled: Option<ResolutionView>,
     next: String,
 }
 
@@ -49,7 +51,7 @@ struct RangeView {
     length: u64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 struct ResolutionView {
     how: Resolution,
     by: String,
@@ -118,6 +120,7 @@ pub(super) fn view(entry: &ConflictEntry, layout: Option<&Layout>) -> ConflictVi
         other: version_view(&divergence.theirs, divergence.theirs_at),
         ranges_of: if layout.is_some() { "file" } else { "chunk" },
         ranges,
+        settled: resolved.clone(),
         resolved,
         next: next(entry),
     }

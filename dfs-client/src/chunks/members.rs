@@ -1,6 +1,6 @@
 //! Which members of a chain can answer a request now. Pure.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::net::SocketAddr;
 

@@ -112,14 +112,14 @@ impl Client {
         parent: InodeId,
         name: &ValidName,
         mode: impl Into<NewMode>,
-        if_exists: IfExists,
+        if_exists: impl Into<IfExists>,
     ) -> Result<(Attributes, FileHandleId)> {
         let mount = self.mount();
         let op = NamespaceOp::Create {
             parent,
             name: name.clone(),
             mode: mode.into(),
-            exclusive: if_exists == IfExists::Fail,
+            exclusive: if_exists.into() == IfExists::Fail,
             key: NewKey::default(),
         };
         let NamespaceChange::Entry {

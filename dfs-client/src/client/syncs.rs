@@ -54,7 +54,8 @@ impl Client {
     ///
     /// # Errors
     /// As for [`Client::flush`].
-    pub async fn fsync(&self, handle: FileHandleId, what: SyncScope) -> Result<()> {
+    pub async fn fsync(&self, handle: FileHandleId, what: impl Into<SyncScope>) -> Result<()> {
+        let what = what.into();
         let handle = self.mount().leased_handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);

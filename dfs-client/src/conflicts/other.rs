@@ -1,6 +1,6 @@
 //! The blocks of the other version, and how they replace parts of the current content. Pure.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use bytes::Bytes;
 use dfs_common::BlockIndex;

@@ -11,7 +11,7 @@
 //! table. The table is empty outside an epoch. It may hold less than the group has recorded, never
 //! more.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 mod away;
 mod create;

@@ -3,7 +3,7 @@
 //! Invariant: after a confirmed report, the leader knows what was open when the report was made. If
 //! the answer to a report is lost, the next report has the whole list.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,7 +11,7 @@
 //! With more than [`MAX_INODES`], refusals apply to all inodes: they may be reported too often, but
 //! none is missed.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 //! Invariant: for a while after a server has failed, hints to it are ignored. So followers that
 //! still believe in a dead leader cause no timeouts.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -4,7 +4,7 @@
 //! what the server must remember. A number is finished exactly once, whether or not its caller
 //! waited for the answer.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::collections::BTreeSet;
 

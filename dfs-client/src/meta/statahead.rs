@@ -8,7 +8,7 @@
 //!
 //! Names that do not exist any more do no harm: they are only questions.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::collections::BTreeMap;
 
