@@ -114,30 +114,36 @@ pub(super) fn every_event(chain: &ChainInfo) -> Vec<Vec<ChainEvent>> {
 pub fn table_markdown() -> String {
     let mut text = String::from(
         "# Chains: states and transitions\n\n\
-         A test in dfs-chain prints this file from `next_chain`; do not edit it. The members are 1, 2 and 3;\n\
-         each cell lists them in chain order, head first. Events that are not listed change nothing. Every\n\
-         transition except *settled*, *rests* and *wakes* raises the chain's epoch by one.\n\n\
-         A write at QUORUM is acknowledged when the first two serving members have it. Those two are\n\
-         *complete*: only they can continue the chain when the others fail, and only they may bring it back.\n\
-         In an *unsettled* chain the second member may still lack writes that were acknowledged before this\n\
-         epoch. Until the head reports that it has caught up, only the head is complete. While a chain\n\
-         *rests*, every serving member is complete.\n\n\
-         | state | meaning |\n\
-         |---|---|\n\
-         | serving | in sync: takes part in every write, serves reads |\n\
-         | syncing | up: receives new writes at the end while its predecessor sends the differences |\n\
-         | waiting | up: waits for its turn to sync or, because it may lack acknowledged writes, for a last server |\n\
-         | last-server | down: was complete when the last complete member failed, and may bring the chain back |\n\
-         | offline | down: the others continued without it |\n\n\
-         | before | event | after |\n\
-         |---|---|---|\n",
+         A test in dfs-chain prints this file from `next_chain`; do not edit it. [The design of\n\
+         chains](design/chains.md) explains complete members, and chains that are settled or rest.\n\n\
+         | letter | state | meaning |\n\
+         |---|---|---|\n\
+         | S | serving | in sync: takes part in every write, serves reads |\n\
+         | Y | syncing | up: receives new writes at the end while its predecessor sends the differences |\n\
+         | W | waiting | up: waits for its turn to sync or, because it may lack acknowledged writes, for a last server |\n\
+         | L | last-server | down: was complete when the last complete member failed, and may bring the chain back |\n\
+         | O | offline | down: the others continued without it |\n\n\
+         A chain is written head first: in `2S,3Y,1O`, member 2 serves, 3 syncs and 1 is offline. `?` marks\n\
+         an unsettled chain, and `~` one that rests. `down:1+2` says that members 1 and 2 fail together, and\n\
+         `new-disk:1` that member 1 returns with another disk. Events that are not listed change nothing.\n\
+         Every transition except `settled`, `rests` and `wakes` raises the chain's epoch by one.\n\n\
+         | chain | events and their results |\n\
+         |---|---|\n",
     );
     for chain in every_chain() {
+        let mut results: Vec<(String, Vec<String>)> = Vec::new();
         for events in every_event(&chain) {
-            if let Some(next) = next_chain(&chain, &events) {
-                let _ = writeln!(text, "| {} | {} | {} |", show(&chain), name(&events), show(&next));
+            let Some(next) = next_chain(&chain, &events).as_ref().map(show) else {
+                continue;
+            };
+            match results.iter_mut().find(|(result, _)| *result == next) {
+                Some((_, causes)) => causes.push(name(&events)),
+                None => results.push((next, vec![name(&events)])),
             }
         }
+        let cell = |(result, causes): &(String, Vec<String>)| format!("{} → {result}", causes.join(", "));
+        let cells: Vec<_> = results.iter().map(cell).collect();
+        let _ = writeln!(text, "| {} | {} |", show(&chain), cells.join("<br>"));
     }
     text + &ways_out_markdown()
 }
@@ -149,8 +155,7 @@ fn ways_out_markdown() -> String {
          ## Recovering a chain without a serving member\n\n\
          A chain without a serving member waits for its last servers. The first of them that returns with\n\
          its disk brings the chain back, and nothing is lost. If a last server is up, but its disk had a\n\
-         fault and is good again, an administrator can run `dfs node trust NODE --i-know`\n\
-         ([decision 19](decisions/0019-rot-is-mended-by-version.md)).\n\n\
+         fault and is good again, an administrator can run `dfs node trust NODE --i-know`.\n\n\
          If the last servers are lost for good, give up each of them with `dfs node accept-data-loss NODE`.\n\
          While another last server is left, that changes nothing else. After the last of them, the member\n\
          that was complete most recently takes over; among equals, one that is up. It brings the chain back\n\
@@ -185,37 +190,43 @@ fn ways_out_markdown() -> String {
 }
 
 fn show(chain: &ChainInfo) -> String {
-    let members: Vec<String> = chain
-        .members
-        .iter()
-        .map(|member| format!("{} {}", member.node, member.state))
+    let letter = |state| match state {
+        MemberState::Serving => 'S',
+        MemberState::Syncing => 'Y',
+        MemberState::Waiting => 'W',
+        MemberState::LastServer => 'L',
+        MemberState::Offline => 'O',
+    };
+    let members = chain.members.iter();
+    let members: Vec<String> = members
+        .map(|member| format!("{}{}", member.node, letter(member.state)))
         .collect();
     let more = match (chain.settled, chain.rest.is_resting()) {
-        (false, _) => " (unsettled)",
-        (true, true) => " (at rest)",
+        (false, _) => "?",
+        (true, true) => "~",
         (true, false) => "",
     };
-    members.join(", ") + more
+    format!("`{}{more}`", members.join(","))
 }
 
 fn name(events: &[ChainEvent]) -> String {
     let names: Vec<String> = events
         .iter()
         .map(|event| match event {
-            ChainEvent::Up(node) => format!("{node} up"),
-            ChainEvent::Down(node) => format!("{node} down"),
-            ChainEvent::Restarted(node) => format!("{node} restarted"),
-            ChainEvent::Lost(node) => format!("{node} with another disk"),
-            ChainEvent::Resynced { node, .. } => format!("{node} resynced"),
+            ChainEvent::Up(node) => format!("up:{node}"),
+            ChainEvent::Down(node) => format!("down:{node}"),
+            ChainEvent::Restarted(node) => format!("restarted:{node}"),
+            ChainEvent::Lost(node) => format!("new-disk:{node}"),
+            ChainEvent::Resynced { node, .. } => format!("resynced:{node}"),
             ChainEvent::Settled { .. } => "settled".to_owned(),
             ChainEvent::Rest { rest, .. } if rest.is_resting() => "rests".to_owned(),
             ChainEvent::Rest { .. } => "wakes".to_owned(),
-            ChainEvent::Join { node, .. } => format!("{node} joins"),
-            ChainEvent::Leave { node, .. } => format!("{node} leaves"),
+            ChainEvent::Join { node, .. } => format!("joins:{node}"),
+            ChainEvent::Leave { node, .. } => format!("leaves:{node}"),
             ChainEvent::Renew { .. } => "renewed".to_owned(),
             ChainEvent::Rotate { .. } => "rotated".to_owned(),
-            ChainEvent::Abandon(node) => format!("{node} given up"),
+            ChainEvent::Abandon(node) => format!("given-up:{node}"),
         })
         .collect();
-    names.join(", ")
+    names.join("+").replace("+down:", "+")
 }
