@@ -6,6 +6,7 @@ mod compliance;
 mod conflicts;
 mod dev;
 mod health;
+mod import;
 mod keys;
 mod members;
 mod observe;
@@ -29,6 +30,7 @@ pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use dev::{DataArgs, DevVerb};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
+pub(crate) use import::{ImportArgs, TiedArgs};
 pub(crate) use keys::{CustodiansVerb, KeysVerb, ShredArgs};
 pub(crate) use members::{
     CertVerb, ClientVerb, CredentialsVerb, HomeArgs, JoinArgs, JoinTokenArgs, LoginArgs, LoginVerb,
@@ -95,6 +97,12 @@ pub(crate) enum Verb {
     /// Ends the requests of a mount after its process was killed
     #[command(hide = true)]
     GuardMount(GuardArgs),
+    /// Copy a tree from any file system, or a cluster of an old release, into a mount
+    #[command(display_order = 5)]
+    Import(ImportArgs),
+    /// Runs a program that ends with the process that started it
+    #[command(hide = true)]
+    RunTied(TiedArgs),
     /// Create a new cluster: keys, certificates and a configuration for each node
     #[command(display_order = 10)]
     Init(InitArgs),

@@ -36,6 +36,22 @@ pub(crate) fn make_directory(path: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))
 }
 
+/// Creates a directory and those above it, so that every user can pass through. The umask of this
+/// program would allow nobody.
+pub(crate) fn make_public_directories(path: &Path) -> anyhow::Result<()> {
+    for directory in missing_directories(path).iter().rev() {
+        fs::create_dir(directory)
+            .and_then(|()| fs::set_permissions(directory, fs::Permissions::from_mode(0o755)))
+            .with_context(|| format!("cannot create {}", directory.display()))?;
+    }
+    Ok(())
+}
+
+/// The directories of an absolute path that do not exist, the deepest first.
+pub(crate) fn missing_directories(path: &Path) -> Vec<&Path> {
+    path.ancestors().take_while(|above| !above.exists()).collect()
+}
+
 /// Creates a server's data directory, or takes over an existing one. No other user of the machine
 /// may read it.
 ///

@@ -3,6 +3,7 @@
 //!
 //! A command validates its arguments before it changes anything, reports an error in one line on
 //! stderr, and ends with one of the exit codes of [`failure::Code`].
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "rules for the product"))]
 
 mod access;
 mod again;
@@ -21,7 +22,10 @@ mod failure;
 mod files;
 mod guard;
 mod health;
+mod import;
 mod init;
+#[cfg(test)]
+mod interface;
 mod keys;
 mod lateness;
 mod lease;
@@ -63,13 +67,10 @@ mod trash;
 mod verify;
 mod volume;
 
+use dfs_allocator as _;
+
 use crate::args::{Cli, DebugVerb, Verb};
 use crate::failure::{Code, Failure, Outcome};
-
-/// Requests allocate many small and a few large buffers on one thread and free them on another.
-/// This allocator takes half the time of the system's for that.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
     // Only the owner may read data, logs and credentials, whatever the shell's umask is.
@@ -85,6 +86,8 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Mount(arguments) => mounting::mount(arguments, &cli.log, &cli.tracing),
         Verb::Umount(arguments) => mounting::umount(arguments),
         Verb::GuardMount(arguments) => guard::run(arguments),
+        Verb::Import(arguments) => import::run(arguments),
+        Verb::RunTied(arguments) => import::run_tied(arguments),
         Verb::Init(arguments) => init::run(arguments),
         Verb::Meta(arguments) => match (&arguments.verb, &arguments.serve) {
             (Some(verb), _) => meta::run(verb),

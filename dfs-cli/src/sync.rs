@@ -1,6 +1,8 @@
 //! `dfs sync`: makes a mount's data durable through an extended attribute, because the kernel does
 //! not pass sync(2) on to a FUSE file system.
 
+use std::path::Path;
+
 use dfs_common::policy::SYNC_ATTRIBUTE;
 use rustix::fs::lgetxattr;
 use rustix::io::Errno;
@@ -11,9 +13,13 @@ use crate::place::on_a_mount;
 
 pub(crate) fn run(args: &SyncArgs) -> Outcome {
     let (_, entry) = on_a_mount(&args.path)?;
-    let mount_point = entry.mount_point;
-    match lgetxattr(&mount_point, SYNC_ATTRIBUTE, &mut [0; 64][..]) {
-        Ok(_) => Ok(Code::Ok),
+    make_durable(&entry.mount_point)?;
+    Ok(Code::Ok)
+}
+
+pub(crate) fn make_durable(mount_point: &Path) -> Outcome<()> {
+    match lgetxattr(mount_point, SYNC_ATTRIBUTE, &mut [0; 64][..]) {
+        Ok(_) => Ok(()),
         Err(Errno::NODATA) => Err(Failure::new(format!(
             "{}: this mount runs an earlier version of dfs, which has no such command; mount it again with this version",
             mount_point.display()

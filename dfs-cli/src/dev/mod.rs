@@ -12,7 +12,7 @@ mod demo;
 mod down;
 pub(crate) mod known;
 mod layout;
-mod ports;
+pub(crate) mod ports;
 mod targets;
 mod up;
 

@@ -24,7 +24,7 @@ const ATTEMPTS: usize = 10_000;
 ///
 /// # Errors
 /// There are not enough free ports.
-pub(super) fn free(count: usize, others: &[SocketAddr]) -> io::Result<Vec<SocketAddr>> {
+pub(crate) fn free(count: usize, others: &[SocketAddr]) -> io::Result<Vec<SocketAddr>> {
     let setting = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let range = outside(&setting);
     let mut held = Vec::new();

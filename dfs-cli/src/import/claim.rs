@@ -1,0 +1,138 @@
+//! Decides which files of the target an import may replace: its own copies, unless somebody has
+//! changed them.
+//!
+//! Every change of a file sets its ctime, and nobody can set that back. So a file is an unchanged
+//! copy if its ctime lies within a run of this import. The user's state directory has the times of
+//! the runs. Without them an import still continues, but replaces nothing of earlier runs.
+
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use dfs_fuse::mounts::{self, FILE_SYSTEM_TYPE, MountEntry};
+use serde::{Deserialize, Serialize};
+
+use super::attributes::modified;
+use super::directory::{Directory, identity};
+use crate::failure::{Failure, Outcome};
+use crate::{config, files};
+
+/// Runs that are remembered for a target. Copies of older ones need `--overwrite`.
+const RUNS_MAX: usize = 10_000;
+
+/// Seconds and nanoseconds by the cluster's clock.
+type Time = (i64, i64);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Run {
+    source: String,
+    began: Time,
+    /// `None`: it was interrupted, or is this one.
+    ended: Option<Time>,
+}
+
+/// The target, which no other import on this machine uses meanwhile.
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) directory: Directory,
+    /// The device and inode of the target through each mount of its cluster.
+    identities: Vec<(u64, u64)>,
+    record: Option<PathBuf>,
+    /// The last one is this run. Empty if the user may not change the target's attributes.
+    runs: Vec<Run>,
+}
+
+impl Claim {
+    pub(super) fn take(source: &Path, target: &Path, mount: &MountEntry) -> Outcome<Self> {
+        let named = || target.display().to_string();
+        let directory = Directory::open(target).with_context(named)?;
+        if let Err(fs::TryLockError::WouldBlock) = directory.file().try_lock() {
+            return Err(Failure::new(format!("another import into {} is running", named())));
+        }
+        let found = directory.file().metadata().with_context(named)?;
+        let (cluster, inode) = (cluster_of(mount), found.ino());
+        let mut mounts = mounts::mounted()?;
+        mounts.retain(|other| cluster.is_some() && cluster_of(other) == cluster);
+        let devices = mounts.iter().filter_map(device_of).chain([found.dev()]);
+        // A cluster never reuses an inode's number.
+        let record = cluster.map(|cluster| files::state_directory().join(format!("imports/{cluster}-{inode}.json")));
+        let recorded = record.as_ref().and_then(|record| fs::read(record).ok());
+        let mut runs: Vec<Run> = serde_json::from_slice(&recorded.unwrap_or_default()).unwrap_or_default();
+        runs.drain(..runs.len().saturating_sub(RUNS_MAX));
+        match now(&directory) {
+            Some(began) => runs.push(Run {
+                source: source.display().to_string(),
+                began,
+                ended: None,
+            }),
+            None => runs.clear(),
+        }
+        let claim = Self {
+            identities: devices.map(|device| (device, inode)).collect(),
+            directory,
+            record,
+            runs,
+        };
+        claim.save(&claim.runs);
+        Ok(claim)
+    }
+
+    pub(super) fn is_target(&self, directory: &Metadata) -> bool {
+        self.identities.contains(&identity(directory))
+    }
+
+    /// Whether `found` is a copy that nobody has changed.
+    pub(super) fn has_made(&self, found: &Metadata, original: &Metadata) -> bool {
+        let changed = (found.ctime(), found.ctime_nsec());
+        let Some((this, run)) = self.runs.last().zip(self.runs.iter().rfind(|run| run.began <= changed)) else {
+            return false;
+        };
+        run.source == this.source
+            && match run.ended {
+                Some(ended) => changed <= ended,
+                // Nobody knows when it stopped. Writing to a copy makes it newer than its original.
+                None => modified(found) <= modified(original),
+            }
+    }
+
+    /// Whether an earlier run had the same source.
+    pub(super) fn is_repeated(&self) -> bool {
+        let split = self.runs.split_last();
+        split.is_some_and(|(this, earlier)| earlier.iter().any(|run| run.source == this.source))
+    }
+
+    /// Records that this run changes nothing more.
+    pub(super) fn end(&self) {
+        let mut runs = self.runs.clone();
+        if let Some(this) = runs.last_mut() {
+            this.ended = now(&self.directory);
+        }
+        self.save(&runs);
+    }
+
+    /// A user without a home directory can import too.
+    fn save(&self, runs: &[Run]) {
+        if let (Some(record), Ok(text)) = (&self.record, serde_json::to_string(runs)) {
+            let directory = record.parent().unwrap_or(record);
+            let _ = files::make_directory(directory).and_then(|()| files::replace(record, &text));
+        }
+    }
+}
+
+/// Reads the cluster's clock, by a change of the directory that changes nothing but its ctime.
+fn now(directory: &Directory) -> Option<Time> {
+    let file = directory.file();
+    file.set_permissions(file.metadata().ok()?.permissions()).ok()?;
+    file.metadata().ok().map(|found| (found.ctime(), found.ctime_nsec()))
+}
+
+fn cluster_of(mount: &MountEntry) -> Option<String> {
+    let loaded = (mount.file_system == FILE_SYSTEM_TYPE).then(|| config::read(Path::new(&mount.source)))?;
+    Some(loaded.ok()?.config.cluster)
+}
+
+fn device_of(mount: &MountEntry) -> Option<u64> {
+    let (major, minor) = mount.device.split_once(':')?;
+    Some(rustix::fs::makedev(major.parse().ok()?, minor.parse().ok()?))
+}
