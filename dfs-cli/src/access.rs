@@ -102,7 +102,9 @@ pub(crate) fn run(verb: &AclVerb) -> Outcome {
                 .ok_or_else(|| Failure::new("the servers run an earlier version of dfs"))?;
             let is_open = !explained.disabled && explained.barrier.is_none();
             let is_granted = is_open && explained.granted.contains(*permissions);
-            output::line(if is_granted { "granted" } else { "not granted" });
+            output::print(of.show.output, &serde_json::json!({ "granted": is_granted }), || {
+                output::line(if is_granted { "granted" } else { "not granted" });
+            })?;
             Ok(if is_granted { Code::Ok } else { Code::Failed })
         }
     }

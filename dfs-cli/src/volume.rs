@@ -10,12 +10,12 @@ use dfs_common::{InodeId, VolumeChange, VolumeInfo};
 use serde::Serialize;
 
 use crate::args::{ClusterArgs, Named, VolumeArgs, VolumeVerb, WhereArgs};
-use crate::config;
 use crate::failure::{Code, Failure, Outcome};
 use crate::names::{find_user, user_name};
 use crate::output::{self, Table};
-use crate::place::{cluster_of, on_a_mount};
+use crate::place::{cluster_of, on_a_mount, on_a_mount_once};
 use crate::runtime::block_on;
+use crate::{config, files};
 
 #[derive(Debug, Serialize)]
 struct View {
@@ -42,18 +42,7 @@ struct Detail {
 
 pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
     match verb {
-        VolumeVerb::Create(arguments) => {
-            let path = &arguments.path;
-            let is_new = match std::fs::create_dir(path) {
-                Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => return Err(failed(path, &error)),
-                made => made.is_ok(),
-            };
-            block_on(set(arguments, IfPlain::Convert)).inspect_err(|_| {
-                if is_new {
-                    let _ = std::fs::remove_dir(path);
-                }
-            })
-        }
+        VolumeVerb::Create(arguments) => create(arguments),
         VolumeVerb::Set(arguments) => block_on(set(arguments, IfPlain::Refuse)),
         VolumeVerb::Show(arguments) => block_on(show(arguments)),
         VolumeVerb::Remove {
@@ -100,6 +89,22 @@ pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
             output::print(show.output, &views, || print(&views))
         }
     }
+}
+
+/// Makes the directory and those above it, and removes them again if it cannot become a volume.
+fn create(arguments: &VolumeArgs) -> Outcome {
+    let (path, _) = on_a_mount_once(&arguments.path)?;
+    let missing = files::missing_directories(&path);
+    let make = || {
+        files::make_public_directories(path.parent().unwrap_or(&path))?;
+        files::make_directory(&path)?;
+        block_on(set(arguments, IfPlain::Convert))
+    };
+    make().inspect_err(|_| {
+        for directory in &missing {
+            let _ = std::fs::remove_dir(directory);
+        }
+    })
 }
 
 fn failed(path: &Path, error: &std::io::Error) -> Failure {

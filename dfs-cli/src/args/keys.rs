@@ -15,7 +15,8 @@ pub(crate) enum KeysVerb {
     /// Give a volume a new key at once; its files' keys are wrapped again in the background, and
     /// the old versions are destroyed last
     Rotate {
-        /// The volume, by its path or id from `dfs keys list`; / is the default volume
+        /// The volume: its directory on a mount, or its path or id from `dfs keys list`; / is the
+        /// default volume
         #[arg(required_unless_present = "all", conflicts_with = "all")]
         volume: Option<String>,
         /// Every volume
@@ -78,7 +79,7 @@ pub(crate) struct ShredArgs {
     /// Regular files on a mount; they are removed too
     #[arg(value_name = "PATH", required_unless_present = "volume", conflicts_with = "volume")]
     pub(crate) paths: Vec<PathBuf>,
-    /// All files of this volume, by its path or id from `dfs keys list`; their names stay
+    /// All files of this volume, named as for `dfs keys rotate`; their names stay
     #[arg(long, value_name = "VOLUME")]
     pub(crate) volume: Option<String>,
     /// Confirms --volume

@@ -11,8 +11,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use dfs_common::Role;
+use dfs_client::Client;
 use dfs_common::wire::meta::ClusterStatus;
+use dfs_common::wire::namespace::{Caller, SetAttributes};
+use dfs_common::{InodeId, Role};
 use dfs_fuse::{IfInUse, MountError, check_mount_point};
 use dfs_health::{Health, findings};
 use rustix::process::Signal;
@@ -59,6 +61,10 @@ pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, counts: Counts) -> 
         let cluster = DevCluster::open(&directory)?;
         check_not_running(&cluster)?;
         check_counts(&cluster, counts)?;
+        // Before anything is written, so that the program that made the cluster can still run it.
+        for node in cluster.nodes.iter().filter(|node| node.name.role == Role::Meta) {
+            dfs_meta::service::check_format(&node.section.data)?;
+        }
     } else {
         check_new_directory(&directory)?;
     }
@@ -245,6 +251,7 @@ fn start_cluster(cluster: &DevCluster, mount_point: &Path, started: &mut Started
         started.0.push((node.name.to_string(), child, process));
     }
     wait_for(cluster, started, start, status::usable)?;
+    give_root_to_caller(cluster)?;
     let (child, process) = start_mount(cluster, mount_point)?;
     started.0.push((MOUNT.to_owned(), child, process));
     let healthy = |status: &ClusterStatus| status::view(status).health == Health::Ok;
@@ -255,6 +262,28 @@ fn start_cluster(cluster: &DevCluster, mount_point: &Path, started: &mut Started
     // again.
     started.check(cluster)?;
     Ok(Health::Degraded)
+}
+
+/// A new file system belongs to root, so an ordinary user could not write to their own cluster.
+fn give_root_to_caller(cluster: &DevCluster) -> Outcome<()> {
+    let (uid, gid) = (rustix::process::geteuid(), rustix::process::getegid());
+    if uid.is_root() {
+        return Ok(());
+    }
+    let options = mounting::client_options(&config::read(&cluster.cluster_file())?, "dfs dev up")?;
+    runtime::block_on(async {
+        let client = Client::connect(options).await?;
+        if client.attributes(InodeId::ROOT).await?.uid == 0 {
+            let owner = SetAttributes {
+                uid: Some(uid.as_raw()),
+                gid: Some(gid.as_raw()),
+                ..SetAttributes::default()
+            };
+            let root = Caller { uid: 0, gid: 0 };
+            client.set_attributes(root, InodeId::ROOT, owner, None, None).await?;
+        }
+        Ok(client.close().await?)
+    })
 }
 
 /// Waits until `good` accepts the cluster's status.

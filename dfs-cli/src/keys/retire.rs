@@ -52,13 +52,14 @@ struct Destroyed {
 }
 
 pub(super) async fn rotate(volume: Option<&str>, until: Until, cluster: &ClusterArgs) -> Outcome {
-    let client = config::find(cluster)?.connect_admin().await?;
-    let volumes = if let Some(name) = volume {
-        vec![find_volume(&client, name).await?]
+    let (client, volumes) = if let Some(name) = volume {
+        let (client, volume) = find_volume(name, cluster).await?;
+        (client, vec![volume])
     } else {
+        let client = config::find(cluster)?.connect_admin().await?;
         let mut all: BTreeSet<_> = super::snapshot::volume_paths(&client).await?.into_keys().collect();
         all.extend(Snapshot::take(&client).await?.newest()?.volumes.keys());
-        all.into_iter().collect()
+        (client, all.into_iter().collect())
     };
     let mut retiring = Vec::new();
     for volume in volumes {
@@ -135,8 +136,7 @@ pub(crate) fn shred(arguments: &ShredArgs) -> Outcome {
 }
 
 async fn shred_volume(name: &str, cluster: &ClusterArgs) -> Outcome<Evidence> {
-    let client = config::find(cluster)?.connect_admin().await?;
-    let volume = find_volume(&client, name).await?;
+    let (client, volume) = find_volume(name, cluster).await?;
     let retiring = client
         .retire_keys(Retirement::ShredVolume(volume))
         .await

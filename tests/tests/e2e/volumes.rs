@@ -31,7 +31,7 @@ fn fill(path: &Path) -> u64 {
 
 #[test]
 fn a_volume_holds_what_it_may_and_no_more() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let other = cluster.mount_again();
     let volume = cluster.mount.join("volume");
     let create = ["volume", "create", text(&volume), "--bytes", "20M", "--inodes", "50"];
@@ -171,4 +171,28 @@ fn users_and_groups_keep_their_quotas_on_all_mounts() {
     );
     run("volume remove VOLUME --with-files");
     assert!(run("volume list").contains("no volumes"));
+}
+
+#[test]
+fn commands_take_the_directory_of_a_volume_as_a_mount_shows_it() {
+    let (cluster, other) = (DevCluster::up(), DevCluster::up());
+    let at = |name: &str| format!("{}/{name}", cluster.mount.display());
+    let refused = cluster.admin(&["volume", "create", &at("home/bob"), "--owner", "nobody-here"]);
+    assert!(!refused.ok() && !cluster.mount.join("home").exists(), "{refused:?}");
+    for each in [&cluster, &other] {
+        let volume = format!("{}/home/alice", each.mount.display());
+        let _ = each.admin(&["volume", "create", &volume]).expect_ok("create");
+    }
+    std::fs::create_dir(at("home/alice/below")).unwrap();
+    for (name, volume) in [(at("home/alice/"), 1), ("/home/alice".to_owned(), 1), (at(""), 0)] {
+        let said = cluster.admin(&["keys", "rotate", &name]).expect_ok(&name).stdout;
+        assert!(said.starts_with(&format!("volume {volume} has a new key")), "{said}");
+    }
+    for (asked, name, words) in [
+        (&cluster, "home/alice/below", "is not the directory of a volume"),
+        (&other, "home/alice", "another cluster"),
+    ] {
+        let refused = asked.admin(&["shred", "--yes", "--volume", &at(name)]);
+        assert!(refused.code == Some(2) && refused.stderr.contains(words), "{refused:?}");
+    }
 }

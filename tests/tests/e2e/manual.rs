@@ -1,0 +1,114 @@
+//! Runs the commands that README.md and docs/OPERATIONS.md print, in their order.
+//!
+//! The commands of a page are the lines of its `console` blocks, or only those after `$ ` if the
+//! block has any. One shell runs them, in namespaces that give it the addresses and directories of
+//! the examples. Each must succeed, unless its comment says `exit code N` or `until Ctrl-C`.
+
+use std::fmt::Write;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use dfs_tests::process::path_with_dfs;
+use dfs_tests::run;
+use tempfile::TempDir;
+
+/// `cargo run` is the program under test. The gate cannot run itself or an installation.
+const MACHINE: &str = r#"
+ip link set lo up
+for host in 1 2 3 4 8 9; do ip address add 10.0.0.$host/32 dev lo; done
+for directory in /srv /var/lib; do mount -t tmpfs tmpfs $directory; done
+mkdir /srv/mnt
+mkdir layers && mount -t tmpfs -o size=8g tmpfs layers && mkdir layers/home
+for directory in /etc /usr/sbin; do
+    layer=$PWD/layers/${directory##*/} && mkdir $layer $layer.work
+    mount -t overlay -o lowerdir=$directory,upperdir=$layer,workdir=$layer.work overlay $directory
+done
+rm -rf /etc/dfs /usr/sbin/mount.dfs
+export HOME=$PWD/layers/home && cd
+git config --global user.name Test && git config --global user.email test@localhost
+cargo() { case "$*" in "run --release -- "*) dfs "${@:4}" ;; "xtask verify" | "install "*) ;; *) false ;; esac; }
+expect() { [ "$1" = "$2" ] || { echo "FAILED with exit code $1"; tail -n 20 $(find ~ -name '*.log') /dev/null; exit 1; }; }
+set +e -o pipefail
+"#;
+
+fn commands(page: &str) -> Vec<String> {
+    let blocks = page.split("```console\n").skip(1);
+    let blocks = blocks.map(|block| block.split("```").next().unwrap().replace("\\\n", " "));
+    let mut commands = Vec::new();
+    for block in blocks {
+        let prompt = if block.starts_with("$ ") { "$ " } else { "" };
+        let lines = block.lines().filter_map(|line| line.strip_prefix(prompt));
+        commands.extend(
+            lines
+                .filter(|line| !line.is_empty() && !line.starts_with('#'))
+                .map(str::to_owned),
+        );
+    }
+    commands
+}
+
+fn script(commands: &[String]) -> String {
+    let mut script = MACHINE.to_owned();
+    for line in commands {
+        // This machine's own /mnt may be in use.
+        let moved = line.replace(" /mnt", " /srv/mnt");
+        let (command, comment) = moved.split_once(" # ").unwrap_or((&moved, ""));
+        let code = comment.split_once("exit code ").map_or("0", |(_, rest)| &rest[..1]);
+        writeln!(script, "echo '$ {}'", line.replace('\'', r"'\''")).unwrap();
+        if comment.contains("until Ctrl-C") {
+            writeln!(script, "timeout -k 5 -s INT 2 {command}\nexpect $? 124")
+        } else if command.trim_end().ends_with('&') {
+            // A person takes longer than a server to get to the next line.
+            writeln!(script, "{command}\nsleep 0.5; kill -0 $!\nexpect $? 0")
+        } else {
+            writeln!(script, "{command}\nexpect $? {code}")
+        }
+        .unwrap();
+    }
+    script
+}
+
+fn follow(page: &str, at_least: usize) {
+    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(page)).unwrap();
+    let commands = commands(&page);
+    assert!(commands.len() >= at_least, "{commands:#?}");
+    let scratch = TempDir::with_prefix_in("dfs-test-", "/var/tmp").unwrap();
+    fs::write(scratch.path().join("script"), script(&commands)).unwrap();
+    // When the shell ends, the kernel ends all processes of its namespace, and so their mounts.
+    let mut shell = Command::new("unshare");
+    shell.args([
+        "--mount",
+        "--net",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        "--kill-child",
+        "bash",
+        "-ec",
+        "exec bash -e script 2>&1",
+    ]);
+    for variable in ["DFS_CLUSTER", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME"] {
+        shell.env_remove(variable);
+    }
+    let followed = run(shell.env("PATH", path_with_dfs(scratch.path())).current_dir(&scratch));
+    let said = followed.expect_ok("the page").stdout;
+    assert!(said.contains(commands.last().unwrap()), "{said}");
+}
+
+#[test]
+fn the_commands_of_the_readme_work() {
+    follow("README.md", 15);
+}
+
+#[test]
+fn the_commands_of_operations_work() {
+    follow("docs/OPERATIONS.md", 60);
+}
+
+#[test]
+fn the_gate_is_the_second_command_of_the_readme() {
+    let second = &commands(include_str!("../../../README.md"))[1];
+    let gate = include_str!("../../../.ci/run").lines().last().unwrap();
+    assert_eq!(gate, format!("exec {second}"));
+}
