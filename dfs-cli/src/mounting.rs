@@ -514,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn options_of_fstab() {
+    fn options_of_fstab_and_of_every_release() {
         let mut levels = Levels::default();
         let mut options = MountOptions {
             mount_point: "/mnt".into(),
@@ -551,5 +551,9 @@ mod tests {
             assert_eq!(failure.code, Code::Usage, "{option}");
         }
         assert_eq!((levels.read, levels.write), (Some(Level::One), Some(Level::All)));
+
+        let mut accepted = dfs_interface::listed("mount option");
+        accepted.retain(|option| apply_option(&mut options, &mut levels, option).is_ok());
+        dfs_interface::check("mount option", &accepted);
     }
 }

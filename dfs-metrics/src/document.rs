@@ -180,3 +180,27 @@ fn only_openmetrics_ends_with_a_mark() {
     assert!(page(Role::Meta, Format::OpenMetrics).ends_with("# EOF\n"));
     assert!(!page(Role::Meta, Format::Classic).contains("# EOF"));
 }
+
+#[test]
+fn metrics_and_their_labels_are_those_of_the_list() {
+    let mut offered = BTreeSet::new();
+    for role in [Role::Meta, Role::Storage, Role::Client, Role::Keys] {
+        let page = page(role, Format::Classic);
+        let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE "));
+        offered.extend(types.map(|name_and_type| format!("{role} {name_and_type}")));
+    }
+    for work in works() {
+        let [duration, errors, _] = families(work).map(|family| full_name(&family));
+        offered.extend(
+            work.operations
+                .iter()
+                .map(|(name, _)| format!("{duration} operation={name}")),
+        );
+        offered.extend(
+            work.failures
+                .iter()
+                .map(|failure| format!("{errors} error={}", failure.name())),
+        );
+    }
+    dfs_interface::check("metric", &offered);
+}
