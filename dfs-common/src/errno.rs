@@ -6,7 +6,7 @@
 //! therefore classifies every error number for every kind of call, and it is the only place that
 //! does.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::fmt;
 

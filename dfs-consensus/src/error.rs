@@ -161,6 +161,7 @@ impl ConsensusError {
 }
 
 impl From<ConsensusError> for dfs_common::Error {
+    #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: ConsensusError) -> Self {
         Self::new(error.code(), error.to_string())
     }

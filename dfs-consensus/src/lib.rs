@@ -8,6 +8,14 @@
 //! The [`log`] provides durability. The state machine may lose what it applied; it is then restored
 //! from the log or a snapshot ([`snapshot`]). So a [`StateMachine`] only has to store its position
 //! atomically with its data.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::fn_params_excessive_bools,
+        clippy::disallowed_methods,
+        reason = "rules for the product"
+    )
+)]
 
 pub mod clocks;
 mod confirm;

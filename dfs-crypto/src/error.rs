@@ -50,6 +50,7 @@ pub enum CryptoError {
 }
 
 impl From<CryptoError> for Error {
+    #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: CryptoError) -> Self {
         let code = match &error {
             CryptoError::BlockDoesNotOpen { .. }

@@ -81,6 +81,7 @@ pub enum TokenError {
 }
 
 impl From<TokenError> for Error {
+    #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: TokenError) -> Self {
         Self::new(ErrorCode::Unauthorized, error.to_string())
     }

@@ -56,6 +56,7 @@ impl NetError {
 }
 
 impl From<NetError> for Error {
+    #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: NetError) -> Self {
         let code = match &error {
             NetError::Remote(inner) => return inner.clone(),

@@ -1,5 +1,6 @@
 //! Measures the speed of the block log on this machine: `cargo run --release -p dfs-storage
 //! --example block_log -- DIRECTORY`.
+#![allow(clippy::too_many_lines, reason = "rules for the product")]
 #![allow(clippy::print_stdout)]
 
 use std::path::PathBuf;

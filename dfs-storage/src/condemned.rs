@@ -3,7 +3,7 @@
 //! Invariant: other nodes have complete copies of every chain that the store is in, and this node
 //! no longer counts. So nodes that condemn their stores one after the other stop at the last copy.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::{ChainId, ChainInfo, MemberState, RoutingTable, StorageId};

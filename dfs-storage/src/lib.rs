@@ -5,6 +5,15 @@
 //! network around it. `store` is the block log, and `member_store` connects a member to it.
 //! `driver` passes events to the members and carries out their effects. `service` gives it threads,
 //! timers and the network, and has all the async code; the other modules need no runtime.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::fn_params_excessive_bools,
+        clippy::too_many_lines,
+        clippy::disallowed_methods,
+        reason = "rules for the product"
+    )
+)]
 
 pub mod condemned;
 pub mod copying;

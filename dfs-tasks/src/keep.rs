@@ -1,5 +1,6 @@
 //! Restarts tasks that have to run as long as the process does.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use dfs_common::Backoff;
@@ -26,6 +27,17 @@ pub fn keep<F>(
 where
     F: Future<Output = ()> + Send + 'static,
 {
+    keep_boxed(name, stop, Box::new(move || Box::pin(work())))
+}
+
+type Round = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Not generic, so that this loop and tokio's code for a task are compiled once.
+fn keep_boxed(
+    name: &'static str,
+    stop: CancellationToken,
+    mut work: Box<dyn FnMut() -> Round + Send>,
+) -> JoinHandle<()> {
     tokio::spawn(async move {
         let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {

@@ -9,57 +9,56 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::loop_disk::MemoryDisk;
 use crate::process::{Finished, dfs, dfs_binary, dfs_with_clock, run, shell};
-use crate::turn::Turn;
 
+// Fields are dropped in this order: the disk is in the directory.
 #[derive(Debug)]
 pub struct DevCluster {
+    memory: Option<MemoryDisk>,
     directory: TempDir,
     pub mount: PathBuf,
     pub data: PathBuf,
     extra_mounts: Vec<PathBuf>,
-    turn: Option<Turn>,
 }
 
 impl DevCluster {
-    /// Three metadata servers and three storage nodes, mounted and healthy.
+    /// Three servers of each role, mounted and healthy. Their data is in memory, so that no test
+    /// waits for the syncs of another. A process that is killed loses the same as on a disk.
     #[must_use]
     pub fn up() -> Self {
-        Self::create(Turn::shared(), |_| {})
+        Self::up_with(&[])
     }
 
-    /// The same, while no other cluster runs. For tests that measure how long something takes.
+    /// The same on the machine's disk, for long checks, whose data and figures need a real one.
     #[must_use]
-    pub fn up_alone() -> Self {
+    pub fn up_on_disk() -> Self {
         Self::up_on(|_| {})
     }
 
-    /// Also while no other cluster runs. First calls `prepare` with the path of the data directory,
-    /// which does not exist yet.
+    /// First calls `prepare` with the path of the data directory, which does not exist yet.
     #[must_use]
     pub fn up_on(prepare: impl FnOnce(&Path)) -> Self {
-        Self::create(Turn::alone(), prepare)
+        let cluster = Self::on_disk();
+        prepare(&cluster.data);
+        let _ = cluster.start_all().expect_ok("dfs dev up");
+        cluster
     }
 
     /// A cluster with more arguments for `dev up`.
     #[must_use]
     pub fn up_with(arguments: &[&str]) -> Self {
-        let cluster = Self::make(Turn::shared(), |_| {});
+        let cluster = Self::in_memory();
         let up = ["dev", "up", text(&cluster.mount), "--data", text(&cluster.data)];
         let _ = dfs([&up[..], arguments].concat()).expect_ok("dfs dev up");
         cluster
-    }
-
-    /// From now on the test mostly waits for time to pass, so another cluster may run beside it.
-    pub fn mostly_waits(&mut self) {
-        self.turn = None;
     }
 
     /// A cluster whose processes panic on request. A file `meta`, `storage` or `mount` in the
     /// directory that is also returned makes one such process remove the file and panic.
     #[must_use]
     pub fn up_with_panics() -> (Self, PathBuf) {
-        let cluster = Self::make(Turn::shared(), |_| {});
+        let cluster = Self::in_memory();
         let panics = cluster.local();
         let mut up = Command::new(dfs_binary());
         up.args(["dev", "up", text(&cluster.mount), "--data", text(&cluster.data)])
@@ -68,27 +67,27 @@ impl DevCluster {
         (cluster, panics)
     }
 
-    fn create(turn: Turn, prepare: impl FnOnce(&Path)) -> Self {
-        let cluster = Self::make(turn, prepare);
-        let _ = cluster.start_all().expect_ok("dfs dev up");
+    fn in_memory() -> Self {
+        let mut cluster = Self::on_disk();
+        fs::create_dir(&cluster.data).expect("a fresh directory");
+        cluster.memory = Some(MemoryDisk::on(&cluster.data));
+        shell(&format!("chmod 700 {}", cluster.data.display()));
         cluster
     }
 
-    fn make(turn: Turn, prepare: impl FnOnce(&Path)) -> Self {
+    fn on_disk() -> Self {
         let directory = tempfile::Builder::new()
             .prefix("dfs-test-")
             .tempdir_in("/var/tmp")
             .expect("/var/tmp is writable");
         let mount = directory.path().join("mnt");
-        let data = directory.path().join("data");
         fs::create_dir(&mount).expect("a fresh directory");
-        prepare(&data);
         Self {
+            memory: None,
+            data: directory.path().join("data"),
             directory,
             mount,
-            data,
             extra_mounts: Vec::new(),
-            turn: Some(turn),
         }
     }
 
@@ -210,8 +209,8 @@ impl DevCluster {
     }
 
     /// Waits until every chain has two complete members, or as many as serve. If two members die
-    /// shortly after each other, they may have been the only complete ones (decision 14). So a test
-    /// that kills one after the other has to wait for this in between.
+    /// shortly after each other, they may have been the only complete ones. So a test that kills
+    /// one after the other has to wait for this in between.
     #[track_caller]
     pub fn wait_settled(&self, bound: Duration) {
         self.wait_complete(2, bound);

@@ -17,7 +17,6 @@ use crate::hosts::{Hosts, address};
 use crate::interrupt::is_interrupted;
 use crate::loop_disk::{LoopDisk, MemoryDisk, cut_power};
 use crate::process::{Finished, dfs, run, shell};
-use crate::turn::Turn;
 
 /// From the first process to a healthy cluster, on a machine that is also busy with other things.
 const UP_BOUND: Duration = Duration::from_mins(2);
@@ -81,7 +80,6 @@ pub struct HostCluster {
     pub hosts: Hosts,
     _memory: Option<MemoryDisk>,
     root: TempDir,
-    _turn: Turn,
 }
 
 impl HostCluster {
@@ -99,7 +97,6 @@ impl HostCluster {
     }
 
     fn start_on(mounts: usize, disks: bool, memory: bool) -> Self {
-        let turn = Turn::alone();
         let root = tempfile::Builder::new()
             .prefix("dfs-faults-")
             .tempdir_in("/var/tmp")
@@ -135,7 +132,6 @@ impl HostCluster {
             hosts: Hosts::new(6 + mounts),
             _memory: memory,
             root,
-            _turn: turn,
         };
         for server in cluster.servers.iter_mut().filter(|_| disks) {
             fs::create_dir_all(server.data()).expect("a fresh directory");

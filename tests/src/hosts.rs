@@ -49,11 +49,17 @@ impl Hosts {
         self.program(number, dfs_binary())
     }
 
+    /// The option with which `nsenter` runs a program on that host.
+    #[must_use]
+    pub fn namespace_option(&self, number: usize) -> String {
+        format!("--net=/run/netns/{}", self.names[number - 1])
+    }
+
     fn program(&self, number: usize, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("nsenter");
         command
             // Not `ip netns exec`, which would hide the mount in a new mount namespace.
-            .arg(format!("--net=/run/netns/{}", self.names[number - 1]))
+            .arg(self.namespace_option(number))
             .arg(program);
         command
     }

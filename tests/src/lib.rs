@@ -3,6 +3,11 @@
 //!
 //! However a test ends, `Drop` unmounts its cluster and ends its processes. If a run is killed, its
 //! leftovers are in a temporary directory that nothing else uses.
+#![allow(
+    clippy::fn_params_excessive_bools,
+    clippy::disallowed_methods,
+    reason = "rules for the product"
+)]
 #![expect(
     clippy::missing_panics_doc,
     clippy::expect_used,
@@ -23,10 +28,9 @@ pub mod interrupt;
 pub mod loop_disk;
 pub mod process;
 pub mod tree;
-pub mod turn;
 
 pub use cluster::DevCluster;
 pub use host_cluster::HostCluster;
 pub use hosts::Hosts;
 pub use loop_disk::LoopDisk;
-pub use process::{Finished, Running, dfs, dfs_with_clock, run, run_in, shell};
+pub use process::{Finished, Running, dfs, dfs_with_clock, drop_caches, run, run_in, shell};

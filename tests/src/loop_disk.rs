@@ -64,15 +64,21 @@ impl LoopDisk {
     }
 
     pub fn unmount(&self) {
-        let start = Instant::now();
-        while !run(std::process::Command::new("umount").arg(&self.at)).ok() {
-            assert!(
-                start.elapsed() < Duration::from_secs(10),
-                "{} does not unmount",
-                self.at.display()
-            );
-            thread::sleep(Duration::from_millis(20));
-        }
+        let wait_until = |is_done: &dyn Fn() -> bool| {
+            let start = Instant::now();
+            while !is_done() {
+                assert!(
+                    start.elapsed() < Duration::from_secs(10),
+                    "{} does not unmount",
+                    self.at.display()
+                );
+                thread::sleep(Duration::from_millis(20));
+            }
+        };
+        wait_until(&|| run(std::process::Command::new("umount").arg(&self.at)).ok());
+        // `ip` in another test has a copy of every mount while it runs. Until that is gone, a new
+        // mount would get the same file system, which is shut down.
+        wait_until(&|| shell(&format!("losetup --associated {}", self.image.display())).is_empty());
     }
 
     /// Does what a power cut does to a machine and its disk.

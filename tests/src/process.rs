@@ -43,12 +43,11 @@ impl Finished {
     }
 }
 
-/// Names a `dfs` other than the one beside the running test, so that one harness can compare the
-/// two.
+/// Names the `dfs` under test. `cargo xtask` sets it.
 const BINARY_VARIABLE: &str = "DFS_BINARY";
 
-/// The `dfs` binary under test: the one that [`BINARY_VARIABLE`] names, or else the one beside the
-/// running test. Builds that one first, for tests that are run alone.
+/// The `dfs` binary under test: the one that [`BINARY_VARIABLE`] names, or else the shipped one,
+/// which is built first.
 #[must_use]
 pub fn dfs_binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
@@ -63,11 +62,11 @@ pub fn dfs_binary() -> &'static Path {
             .expect("tests/ stands in the workspace");
         let built = Command::new(env!("CARGO"))
             .current_dir(root)
-            .args(["build", "--release", "--quiet", "--workspace", "--bin", "dfs"])
+            .args(["build", "--release", "--quiet"])
             .status()
             .expect("cargo starts");
         assert!(built.success(), "dfs does not build");
-        harness_binary("dfs")
+        profile_directory().with_file_name("release").join("dfs")
     })
 }
 
@@ -89,15 +88,29 @@ impl Drop for Running {
     }
 }
 
-/// A binary that is built together with the tests, in the same directory as the running test.
+/// A binary that is built together with the running test or program.
 #[must_use]
 pub fn harness_binary(name: &str) -> PathBuf {
-    let test = std::env::current_exe().expect("a test has a path");
-    let target = test
-        .ancestors()
-        .find(|at| at.ends_with("release"))
-        .expect("tests run from target/release");
-    target.join(name)
+    let named = ["CARGO_BIN_EXE", "NEXTEST_BIN_EXE"].map(|prefix| std::env::var_os(format!("{prefix}_{name}")));
+    let named = named.into_iter().flatten().next();
+    named.map_or_else(|| profile_directory().join(name), PathBuf::from)
+}
+
+/// Such as `target/release`. Test programs are in `deps` there.
+fn profile_directory() -> PathBuf {
+    let program = std::env::current_exe().expect("a program has a path");
+    let directory = program.ancestors().skip(1).find(|at| !at.ends_with("deps"));
+    directory.expect("a program is in a directory").to_owned()
+}
+
+/// Makes the kernel forget the names, inodes and pages of all files on the mount of this path,
+/// unless they are open. `/proc/sys/vm/drop_caches` would do that to all other tests too.
+#[track_caller]
+pub fn drop_caches(path: &Path) {
+    let mounts = std::fs::read_to_string("/proc/self/mounts").expect("the list of mounts");
+    let is_mount = |at: &&Path| mounts.contains(&format!(" {} fuse.dfs ", at.display()));
+    let mount = path.ancestors().find(is_mount).expect("a path on a mount");
+    shell(&format!("mount --internal-only -o remount {}", mount.display()));
 }
 
 /// Runs `dfs` with these arguments.
@@ -105,11 +118,25 @@ pub fn dfs<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> Finished 
     run(Command::new(dfs_binary()).args(arguments))
 }
 
+/// A search path on which `dfs` is the binary under test. It puts a link into `scratch`.
+#[must_use]
+pub fn path_with_dfs(scratch: &Path) -> String {
+    let directory = scratch.join("bin");
+    if std::fs::create_dir(&directory).is_ok() {
+        let binary = dfs_binary().canonicalize().expect("the binary exists");
+        std::os::unix::fs::symlink(binary, directory.join("dfs")).expect("a fresh directory");
+    }
+    format!("{}:{}", directory.display(), std::env::var("PATH").unwrap_or_default())
+}
+
+/// A shell line that prints the path of faketime's library.
+pub const FAKETIME_LIBRARY: &str = "ls /usr/lib/*/faketime/libfaketimeMT.so.1";
+
 /// Runs `dfs` with these arguments as on a machine whose clock is off. faketime's library fakes the
 /// time for it and for every process that it starts.
 #[track_caller]
 pub fn dfs_with_clock<S: AsRef<OsStr>>(off: &str, arguments: impl IntoIterator<Item = S>) -> Finished {
-    let library = shell("ls /usr/lib/*/faketime/libfaketimeMT.so.1");
+    let library = shell(FAKETIME_LIBRARY);
     run(Command::new(dfs_binary())
         .args(arguments)
         .env("LD_PRELOAD", library.trim())

@@ -28,6 +28,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("dfs-namespace", &["dfs-common", "dfs-audit", "dfs-chain"]),
     ("dfs-planner", &["dfs-common", "dfs-chain"]),
     ("dfs-sla", &[]),
+    ("dfs-allocator", &[]),
     ("dfs-crypto", &["dfs-common"]),
     ("dfs-metrics", &["dfs-common"]),
     ("dfs-tasks", &["dfs-common"]),
@@ -95,6 +96,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "dfs-cli",
         &[
+            "dfs-allocator",
             "dfs-sla",
             "dfs-otlp",
             "dfs-console",
@@ -137,6 +139,15 @@ const PURE: &[&str] = &[
     "core/sla/src",
     "dfs-client/src/meta/held.rs",
     "dfs-client/src/meta/held",
+    "dfs-client/src/chunks/members.rs",
+    "dfs-client/src/conflicts/other.rs",
+    "dfs-client/src/meta/opens.rs",
+    "dfs-client/src/meta/refusals.rs",
+    "dfs-client/src/meta/search.rs",
+    "dfs-client/src/meta/sequence.rs",
+    "dfs-client/src/meta/statahead.rs",
+    "dfs-net/src/pacing/rule.rs",
+    "dfs-storage/src/condemned.rs",
     "dfs-storage/src/driver",
     "tests/history/src",
 ];
@@ -151,6 +162,7 @@ const IMPURE_WORDS: &[&str] = &[
     "getrandom",
     "std::net::UdpSocket",
     "std::thread",
+    "std::env",
 ];
 
 /// Code that relies on a lease that it was granted, or waits for one to end. Its clock must not
@@ -234,7 +246,11 @@ fn manifest(name: &str) -> toml::Table {
 #[test]
 fn pure_crates_are_built_of_pure_ones() {
     for entry in fs::read_dir(root().join("core")).expect("core/") {
-        let name = format!("dfs-{}", entry.expect("readable").file_name().to_string_lossy());
+        let entry = entry.expect("readable");
+        if !entry.path().is_dir() {
+            continue;
+        }
+        let name = format!("dfs-{}", entry.file_name().to_string_lossy());
         let manifest = manifest(&name);
         let dependencies = manifest["dependencies"].as_table().expect("dependencies");
         for dependency in dependencies.keys() {
@@ -308,6 +324,8 @@ fn pure_modules_name_no_io() {
                 .lines()
                 .enumerate()
                 .filter(|(_, line)| !line.trim_start().starts_with("//"))
+                // A time that is passed in has this type.
+                .filter(|(_, line)| *line != "use tokio::time::Instant;")
             {
                 for word in IMPURE_WORDS {
                     assert!(

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result, bail};
 
-use crate::run::{cargo, cargo_with, harness, planted_in_client, sim};
+use crate::run::{self, cargo, harness, planted_in_client, sim};
+use crate::{docs, releases, testing};
 
 struct Long {
     name: &'static str,
@@ -13,6 +14,12 @@ struct Long {
 }
 
 const ALL: &[Long] = &[
+    Long {
+        name: "variants",
+        takes: "10 min",
+        what: "end-to-end tests of which the gate runs a smaller one of the same kind",
+        run: |_| testing::variants(),
+    },
     Long {
         name: "databases",
         takes: "20 min",
@@ -65,21 +72,16 @@ const ALL: &[Long] = &[
         takes: "some hours",
         what: "fsx, stress-ng, CPython, git, SQLite, pgbench, 2 and 200 mounts, a million files; or tests by name",
         run: |more| {
-            ignored_tests(&with(
-                &[
-                    "--skip",
-                    "keys::",
-                    "--skip",
-                    "members::",
-                    "--skip",
-                    "peers::",
-                    "--skip",
-                    "users::",
-                    "--skip",
-                    "observe::",
-                ],
-                more,
-            ))
+            let others = [
+                "keys::",
+                "members::",
+                "peers::",
+                "users::",
+                "observe::",
+                "releases::",
+                "import::",
+            ];
+            ignored_tests(&with(others.map(|module| ["--skip", module]).as_flattened(), more))
         },
     },
     Long {
@@ -87,8 +89,7 @@ const ALL: &[Long] = &[
         takes: "20 min",
         what: "the whole access table on mounts; a rotation of 20,000 files; from PyPI and npm: OpenBao, an identity provider, JWT libraries, vectors",
         run: |more| {
-            let vectors = "test --release --workspace --tests -- --include-ignored --nocapture vectors::";
-            cargo(&vectors.split(' ').collect::<Vec<_>>())?;
+            run::run(&mut testing::vectors())?;
             ignored_tests(&with(&["keys::", "members::", "peers::", "users::"], more))
         },
     },
@@ -99,10 +100,25 @@ const ALL: &[Long] = &[
         run: |more| ignored_tests(&with(&["observe::"], more)),
     },
     Long {
+        name: "import",
+        takes: "10 min",
+        what: "builds release af4d57e, fills a cluster with it, and imports that with --old-program",
+        run: |_| {
+            let old = releases::build("af4d57e")?;
+            run::run(testing::ignored_end_to_end()?.env("DFS_RELEASE", old).arg("import::"))
+        },
+    },
+    Long {
         name: "fuzz",
         takes: "25 min",
         what: "damaged bytes for every decoder of disk and wire, 30 s each; or --seconds N",
         run: fuzz,
+    },
+    Long {
+        name: "doc",
+        takes: "5 min",
+        what: "the links in the documentation of all crates; the gate checks those of the libraries",
+        run: |_| run::run(&mut docs::of_everything()),
     },
     Long {
         name: "deny",
@@ -113,9 +129,7 @@ const ALL: &[Long] = &[
 ];
 
 fn ignored_tests(more: &[String]) -> Result<()> {
-    let first = "test --release --workspace --test e2e -- --ignored --nocapture --test-threads 1";
-    let arguments = first.split(' ').chain(more.iter().map(String::as_str));
-    cargo(&arguments.collect::<Vec<_>>())
+    run::run(testing::ignored_end_to_end()?.args(more))
 }
 
 /// Runs a test of the client with a count, which is the one argument if there is one.
@@ -125,17 +139,8 @@ fn client_test((variable, count): (&str, &str), test: &str, more: &[String]) -> 
         [count] if count.parse::<u64>().is_ok() => count,
         _ => bail!("the only argument is a number, {count} by default"),
     };
-    let arguments = [
-        "test",
-        "--release",
-        "--workspace",
-        "--test",
-        "client",
-        "--",
-        "--nocapture",
-        test,
-    ];
-    cargo_with(&[(variable, count.as_ref())], &arguments)
+    let mut tests = cargo("test --release --workspace --test client -- --nocapture");
+    run::run(tests.arg(test).env(variable, count))
 }
 
 /// Tests of private decoders are in a module `decoders`, or their names begin with `damaged_`.
@@ -146,18 +151,14 @@ fn fuzz(more: &[String]) -> Result<()> {
         _ => bail!("usage: cargo xtask long fuzz [--seconds N]"),
     };
     for tests in ["--test decoders", "--tests -- decoders:: tests::damaged_"] {
-        let mut arguments = vec!["test", "--release", "--workspace"];
-        arguments.extend(tests.split(' '));
-        cargo_with(&[("FUZZ_SECONDS", seconds.as_ref())], &arguments)?;
+        run::run(cargo(&format!("test --release --workspace {tests}")).env("FUZZ_SECONDS", seconds))?;
     }
     Ok(())
 }
 
 /// The gate leaves out the advisories, because they come from GitHub.
 fn deny(checks: &[String]) -> Result<()> {
-    let mut arguments = vec!["deny", "check"];
-    arguments.extend(checks.iter().map(String::as_str));
-    cargo(&arguments).context("`cargo install cargo-deny --locked` installs what this needs")
+    run::run(cargo("deny check").args(checks)).context("`cargo xtask verify tools` installs what this needs")
 }
 
 /// Appends the arguments of the command line. They come last, so they override the first ones.

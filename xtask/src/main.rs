@@ -1,11 +1,15 @@
-//! Development tasks: `cargo xtask verify` checks what CI checks and edits nothing, and
-//! `cargo xtask fix` edits.
+//! Development tasks. `cargo xtask verify` is the gate, and edits nothing.
 #![expect(clippy::print_stderr, reason = "a command-line tool talks on stderr")]
 
-mod failures;
+mod docs;
 mod house;
 mod long;
+mod releases;
 mod run;
+mod scripts;
+mod steps;
+mod testing;
+mod tools;
 mod verify;
 
 use std::process::ExitCode;
@@ -14,55 +18,56 @@ use anyhow::Result;
 
 use run::{cargo, harness, sim};
 
-const FIX: &[&[&str]] = &[
-    &[
-        "clippy",
-        "--release",
-        "--workspace",
-        "--lib",
-        "--bins",
-        "--tests",
-        "--examples",
-        "--fix",
-        "--allow-dirty",
-        "--allow-staged",
-    ],
-    &["fmt", "--all"],
-];
-
-const USAGE: &str = "usage: cargo xtask verify | fix | house | sim ... | faults ... | long ...
-  verify   format, lints and tests, exactly as CI runs them; edits nothing
-  fix      formats the code, and applies the fixes that the lints suggest
-  house    lists the crates with their dependencies and sizes, and what should shrink
-  sim      simulates clusters in virtual time: --seeds N, --from S, --seed S [--keep PLACES], --planted known|all|NAME, --resume FILE [--cores N]
-  faults   injects faults into real processes, from seeds; see: cargo xtask faults --help
-  long     checks that take too long for `verify`; see: cargo xtask long --help";
+const USAGE: &str = "usage: cargo xtask TASK
+  verify [STEP...]     the gate: installs what the tests need, and runs every check, or the named steps
+  quick CRATE [TEST]   the tests of one crate and one end-to-end test, on an unoptimised dfs
+  e2e [FILTER...]      the end-to-end tests whose names contain a filter, on the optimised dfs
+  fix                  formats the code, and applies the fixes that the lints suggest
+  house                lists the crates with their dependencies and sizes, and what should shrink
+  fixture COMMIT [DFS] adds the clusters that this release writes to tests/releases
+  sim ...              simulates clusters in virtual time; see: cargo xtask sim --help
+  faults ...           injects faults into real processes, from seeds; see: cargo xtask faults --help
+  long ...             checks that take too long for the gate; see: cargo xtask long --help";
 
 fn main() -> ExitCode {
-    let steps = match std::env::args().nth(1).as_deref() {
-        Some("verify") => return finish(verify::run()),
-        Some("fix") => FIX,
-        Some("faults") => {
-            let arguments: Vec<String> = std::env::args().skip(2).collect();
-            return finish(harness("faults", &arguments));
-        }
-        Some("house") => return finish(house::show()),
-        Some("long") => return finish(long::run(&std::env::args().skip(2).collect::<Vec<_>>())),
-        Some("sim") => return finish(sim(&std::env::args().skip(2).collect::<Vec<_>>())),
-        _ => {
-            eprintln!("{USAGE}");
-            return ExitCode::from(2);
-        }
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let (task, more) = arguments
+        .split_first()
+        .map_or(("", &[][..]), |(task, more)| (task.as_str(), more));
+    let asks_for_help = more.iter().any(|argument| argument == "--help" || argument == "-h");
+    let outcome = match (task, more) {
+        _ if std::env::var_os(docs::AS_RUSTDOC).is_some() => docs::rustdoc(&arguments),
+        ("sim", _) => sim(more),
+        ("faults", _) => harness("faults", more),
+        ("long", _) => long::run(more),
+        _ if asks_for_help => return usage(),
+        ("verify", _) => verify::run(more),
+        ("quick", [package]) => testing::quick(package, testing::EVERYDAY_TEST),
+        ("quick", [package, test]) => testing::quick(package, test),
+        ("e2e", _) => testing::end_to_end(more),
+        ("fix", []) => fix(),
+        ("house", []) => house::show(),
+        ("fixture", [commit]) => releases::add_fixture(commit, None),
+        ("fixture", [commit, program]) => releases::add_fixture(commit, Some(program.as_ref())),
+        _ => return usage(),
     };
-    finish(steps.iter().try_for_each(|step| cargo(step)))
-}
-
-fn finish(result: Result<()>) -> ExitCode {
-    match result {
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("xtask: {error:#}");
             ExitCode::FAILURE
         }
     }
+}
+
+fn usage() -> ExitCode {
+    eprintln!("{USAGE}");
+    ExitCode::from(2)
+}
+
+fn fix() -> Result<()> {
+    run::run(&mut cargo(
+        "clippy --workspace --lib --bins --tests --examples --fix --allow-dirty --allow-staged",
+    ))?;
+    run::run(&mut cargo("fmt --all"))
 }

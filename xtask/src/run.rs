@@ -1,117 +1,132 @@
 //! Runs Cargo, and the programs that it has built.
 
-use std::ffi::OsStr;
-use std::path::Path;
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
-/// Broken links are errors. Links from public items to private ones are allowed, since these
-/// documents are for people who work on dfs.
-const RUSTDOC_FLAGS: &str = "-D warnings -A rustdoc::private_intra_doc_links";
+pub(crate) fn root() -> &'static Path {
+    let xtask = Path::new(env!("CARGO_MANIFEST_DIR"));
+    xtask.parent().unwrap_or(xtask)
+}
 
-/// Builds the servers' binary and the test harness.
-const HARNESS: &[&str] = &["build", "--release", "--quiet", "--workspace"];
+/// Cargo's target directory. This program is in a profile's directory there.
+pub(crate) fn target() -> PathBuf {
+    let program = std::env::current_exe().unwrap_or_default();
+    program
+        .ancestors()
+        .nth(2)
+        .map_or_else(|| root().join("target"), Path::to_owned)
+}
 
-/// The crates that are compiled again with planted bugs, and how far they are optimized for a
-/// search, which runs for minutes. Known seeds run for seconds, so for them nothing is optimized.
-const PLANTED_CRATES: [(&str, u8); 17] = [
-    ("dfs-audit", 3),
-    ("dfs-health", 1),
-    ("dfs-metrics", 3),
-    ("dfs-consensus", 1),
-    ("dfs-crypto", 1),
-    ("dfs-net", 1),
-    ("dfs-tasks", 1),
-    ("dfs-chain", 3),
-    ("dfs-common", 3),
-    ("dfs-disk", 3),
-    ("dfs-file", 3),
-    ("dfs-lease", 3),
-    ("dfs-meta", 3),
-    ("dfs-namespace", 3),
-    ("dfs-replica", 3),
-    ("dfs-sim", 3),
-    ("dfs-storage", 3),
-];
+/// Where programs are installed that no package of the system provides.
+pub(crate) fn tools() -> PathBuf {
+    target().join("tools")
+}
 
-/// Runs the simulator. Planted bugs are compiled in only for `--planted`: no program that is
-/// shipped has this feature.
-pub(crate) fn sim(arguments: &[String]) -> Result<()> {
-    let mut build = vec!["build", "--release", "--workspace", "--bin", "dfs-sim"];
-    let known = arguments.iter().any(|argument| argument == "known");
-    let quickly = PLANTED_CRATES.map(|(name, level)| {
-        let level = if known { 0 } else { level };
-        format!("profile.release.package.{name}.opt-level={level}")
-    });
-    if arguments.iter().any(|argument| argument == "--planted") {
-        build.extend(["--features", "dfs-sim/planted"]);
-        build.extend(quickly.iter().flat_map(|setting| ["--config", setting.as_str()]));
+/// The path of the user, and then the installed tools. Debian gives ordinary users no sbin.
+pub(crate) fn search_path() -> OsString {
+    let mut path = std::env::var_os("PATH").unwrap_or_default();
+    for directory in [
+        "/usr/sbin".into(),
+        "/sbin".into(),
+        tools().join("bin"),
+        tools().join("debian/usr/bin"),
+        tools().join("deny/bin"),
+    ] {
+        path.push(":");
+        path.push::<PathBuf>(directory);
     }
-    cargo(&build)?;
-    run("dfs-sim", arguments)
+    path
+}
+
+/// A program that runs in the root of the workspace, with arguments that are separated by blanks.
+pub(crate) fn command(program: impl AsRef<OsStr>, arguments: &str) -> Command {
+    let mut command = Command::new(program);
+    command
+        .args(arguments.split_whitespace())
+        .current_dir(root())
+        .env("PATH", search_path());
+    // `cargo run` describes this package there. Some build scripts run again when that changes,
+    // and everything that depends on them would be compiled again after a plain `cargo build`.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_PKG_", "CARGO_MANIFEST_"]
+            .iter()
+            .any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
+        {
+            command.env_remove(name);
+        }
+    }
+    command
+}
+
+pub(crate) fn cargo(arguments: &str) -> Command {
+    command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), arguments)
+}
+
+pub(crate) fn describe(command: &Command) -> String {
+    let program = Path::new(command.get_program()).file_name().unwrap_or_default();
+    let words: Vec<_> = [program]
+        .into_iter()
+        .chain(command.get_args())
+        .map(OsStr::to_string_lossy)
+        .collect();
+    words.join(" ")
+}
+
+/// Says what is about to run, and runs it.
+pub(crate) fn run(command: &mut Command) -> Result<()> {
+    let line = describe(command);
+    eprintln!("+ {line}");
+    let status = command.status().with_context(|| format!("{line} does not start"))?;
+    ensure!(status.success(), "{line} failed ({status})");
+    Ok(())
+}
+
+/// What a command prints.
+pub(crate) fn output(command: &mut Command) -> Result<String> {
+    let line = describe(command);
+    let output = command.output().with_context(|| format!("{line} does not start"))?;
+    ensure!(
+        output.status.success(),
+        "{line} failed: {}",
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Builds the simulator with the libraries of the shipped program.
+pub(crate) fn build_sim() -> Command {
+    cargo("build --release --locked --package dfs-cli --package dfs-sim --bin dfs-sim")
+}
+
+/// Runs the simulator. Planted bugs are compiled in only for `--planted`.
+pub(crate) fn sim(arguments: &[String]) -> Result<()> {
+    let mut build = build_sim();
+    if arguments.iter().any(|argument| argument == "--planted") {
+        build.args(["--features", "dfs-sim/planted"]);
+    }
+    run(&mut build)?;
+    run(released("dfs-sim").args(arguments))
 }
 
 /// Builds the client's tests with planted bugs, and runs one that searches for them.
 pub(crate) fn planted_in_client(test: &str) -> Result<()> {
-    let crates = PLANTED_CRATES.iter().map(|(name, _)| *name).chain(["dfs-client"]);
-    let quickly: Vec<_> = crates
-        .map(|name| format!("profile.release.package.{name}.opt-level=1"))
-        .collect();
-    let mut arguments = vec!["test", "--release", "--workspace", "--test", "client"];
-    arguments.extend(["--features", "dfs-client/planted"]);
-    arguments.extend(quickly.iter().flat_map(|setting| ["--config", setting.as_str()]));
-    cargo(&[&arguments[..], &["--", "--nocapture", test]].concat())
+    let tests = "test --release --workspace --test client --features dfs-client/planted -- --nocapture";
+    run(cargo(tests).arg(test))
 }
 
 /// Builds the servers and the harness, and runs one of its binaries.
 pub(crate) fn harness(binary: &str, arguments: &[String]) -> Result<()> {
-    cargo(HARNESS)?;
-    run(binary, arguments)
+    run(&mut cargo(
+        "build --release --quiet --package dfs-cli --package dfs-tests",
+    ))?;
+    let dfs = std::env::var_os("DFS_BINARY").unwrap_or_else(|| target().join("release/dfs").into());
+    run(released(binary).env("DFS_BINARY", dfs).args(arguments))
 }
 
-/// Runs a binary that has been built.
-fn run(binary: &str, arguments: &[String]) -> Result<()> {
-    let binary = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../target/release")
-        .join(binary);
-    let start = Instant::now();
-    let status = Command::new(&binary)
-        .args(arguments)
-        .status()
-        .with_context(|| format!("{} does not start", binary.display()))?;
-    if !status.success() {
-        bail!("{} failed ({status})", binary.display());
-    }
-    eprintln!("  {:.0} s", start.elapsed().as_secs_f64());
-    Ok(())
-}
-
-pub(crate) fn cargo(arguments: &[&str]) -> Result<()> {
-    cargo_with(&[], arguments)
-}
-
-/// Says what is about to run, and prepares it.
-pub(crate) fn cargo_command(variables: &[(&str, &OsStr)], arguments: &[&str]) -> Command {
-    eprintln!("+ cargo {}", arguments.join(" "));
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command
-        .args(arguments)
-        .env("RUSTDOCFLAGS", RUSTDOC_FLAGS)
-        .envs(variables.iter().copied());
-    command
-}
-
-/// Runs Cargo with more variables in its environment.
-pub(crate) fn cargo_with(variables: &[(&str, &OsStr)], arguments: &[&str]) -> Result<()> {
-    let start = Instant::now();
-    let status = cargo_command(variables, arguments)
-        .status()
-        .context("cargo does not start")?;
-    if !status.success() {
-        bail!("cargo {} failed ({status})", arguments.join(" "));
-    }
-    eprintln!("  {:.0} s", start.elapsed().as_secs_f64());
-    Ok(())
+/// A binary that was built with the release profile.
+pub(crate) fn released(binary: &str) -> Command {
+    command(target().join("release").join(binary), "")
 }

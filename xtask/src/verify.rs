@@ -1,71 +1,82 @@
 //! The gate: everything that CI checks.
 //!
-//! It uses the release profile, so the tests run the binary that users build. Those steps build the
-//! whole workspace: in a build of a part, dependencies have fewer features, and would be compiled
-//! again.
+//! Tests have debug assertions and are hardly optimised. Long searches run once more, on the
+//! libraries of the shipped program. End-to-end tests mostly wait, so the checks that have no clock
+//! run beside them.
 
-use std::path::Path;
-use std::process::Command;
+use anyhow::{Result, bail};
 
-use anyhow::Result;
+use crate::run::{build_sim, cargo, released};
+use crate::steps::{Lane, Step, Timetable};
+use crate::{docs, scripts, testing, tools};
 
-use crate::failures::run_tests;
-use crate::run::{cargo, cargo_with, sim};
-
-/// Number of simulator seeds.
-const SEEDS: &str = "2000";
-
-pub(crate) fn run() -> Result<()> {
-    cargo(&["fmt", "--all", "--check"])?;
-    dependencies()?;
-    // Not `--all-targets`, which ignores `test = false` in a manifest.
-    cargo(&words(
-        "clippy --release --workspace --lib --bins --tests --examples --locked -- -D warnings",
-    ))?;
-    pure_crates_in_debug()?;
-    // Programs and tests in one step, because few crates are left to compile towards the end of
-    // each.
-    cargo(&words("build --release --workspace --lib --bins --tests"))?;
-    // Without the variable the harness compiles `dfs` again, because proptest changes the features
-    // of regex-syntax.
-    let built = std::env::current_exe()?.with_file_name("dfs");
-    let binary = std::env::var_os("DFS_BINARY").unwrap_or_else(|| built.into());
-    run_tests(
-        &[("DFS_BINARY", &binary)],
-        &words("test --release --workspace --no-fail-fast"),
-    )?;
-    cargo(&words("doc --release --workspace --no-deps --document-private-items"))?;
-    sim(&["--seeds", SEEDS].map(str::to_owned))?;
-    // The simulator must also find the planted bugs.
-    if sim(&["--planted", "known"].map(str::to_owned)).is_ok() {
-        return Ok(());
-    }
-    eprintln!("some seeds in tests/sim/planted.txt no longer find their bug: searching for others to write there");
-    sim(&["--planted", "all"].map(str::to_owned))
+const fn step(name: &'static str, run: fn(Lane) -> Result<()>) -> Step {
+    Step { name, run }
 }
 
-fn words(line: &str) -> Vec<&str> {
-    line.split(' ').collect()
+const BUILD: &[Step] = &[
+    step("format", |lane| lane.run(&mut cargo("fmt --all --check"))),
+    step("release", |lane| lane.run(&mut testing::build_release())),
+    step("build-tests", |lane| lane.run(&mut testing::build_tests())),
+    step("clippy", |_| testing::check_lints()),
+];
+
+const BESIDE_THE_BUILD: &[Step] = &[
+    step("packages", tools::install_packages),
+    step("tools", tools::install_programs),
+    step("scripts", scripts::check),
+    step("licences", licences),
+];
+
+const TESTS: &[Step] = &[
+    step("unit", |lane| {
+        lane.run(testing::nextest().args(["-E", "not binary(e2e)"]))
+    }),
+    step("e2e", |lane| lane.run(&mut testing::nextest_end_to_end())),
+];
+
+const BESIDE_THE_TESTS: &[Step] = &[
+    step("doc", |lane| lane.run(&mut docs::of_libraries()?)),
+    step("searches", |lane| {
+        let tests = "test --release --workspace --locked --test";
+        lane.run(&mut cargo(&format!(
+            "{tests} client --test seeds --test directed --no-run"
+        )))?;
+        lane.run(&mut cargo(&format!("{tests} client -- model sharing::")))?;
+        lane.run(&mut cargo(&format!("{tests} seeds --test directed")))
+    }),
+    step("simulator", |lane| {
+        lane.run(&mut build_sim())?;
+        lane.run(released("dfs-sim").args(["--seeds", "2000"]))
+    }),
+];
+
+pub(crate) fn run(chosen: &[String]) -> Result<()> {
+    let all = [BUILD, BESIDE_THE_BUILD, TESTS, BESIDE_THE_TESTS].into_iter().flatten();
+    let names: Vec<&str> = all.map(|step| step.name).collect();
+    if let Some(unknown) = chosen.iter().find(|name| !names.contains(&name.as_str())) {
+        bail!("there is no step {unknown:?}; there are: {}", names.join(", "));
+    }
+    if chosen.is_empty() || chosen.iter().any(|name| name == "e2e") {
+        tools::check_machine()?;
+    }
+    let timetable = Timetable::new(chosen);
+    let outcome = timetable.run(BUILD, Lane::Beside, BESIDE_THE_BUILD).and_then(|()| {
+        // Before the other lane takes Cargo's lock.
+        if chosen.is_empty() || TESTS.iter().any(|step| chosen.iter().any(|name| name == step.name)) {
+            testing::list_test_programs()?;
+        }
+        timetable.run(TESTS, Lane::Idle, BESIDE_THE_TESTS)
+    });
+    timetable.print();
+    outcome
 }
 
 /// Checks all dependencies against deny.toml. Advisories need GitHub: `cargo xtask long deny`.
-fn dependencies() -> Result<()> {
-    if Command::new("cargo-deny").arg("--version").output().is_err() {
-        eprintln!("SKIPPED: licences, bans and sources of dependencies, because cargo-deny is not installed");
+fn licences(lane: Lane) -> Result<()> {
+    if !tools::is_installed("cargo-deny") {
+        eprintln!("SKIPPED: licences, bans and sources of dependencies; they need: cargo install --locked cargo-deny");
         return Ok(());
     }
-    cargo(&words("deny --locked check bans licenses sources"))
-}
-
-/// Runs the unit tests of the pure crates with the debug assertions and overflow checks of all
-/// their dependencies. Long searches are left to the release profile, which runs all tests.
-fn pure_crates_in_debug() -> Result<()> {
-    let mut packages = vec!["--package=dfs-common".to_owned()];
-    for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../core"))? {
-        packages.push(format!("--package=dfs-{}", entry?.file_name().display()));
-    }
-    let mut arguments = words("test --lib --config profile.dev.debug=false --config profile.dev.incremental=false");
-    arguments.extend(packages.iter().map(String::as_str));
-    arguments.extend(words("-- --skip way_out_tests --skip the_table_in_the_documentation"));
-    cargo_with(&[("PROPTEST_CASES", "16".as_ref())], &arguments)
+    lane.run(&mut cargo("deny --locked check bans licenses sources"))
 }

@@ -12,8 +12,8 @@
 //!
 //! All events of one batch are judged together: members that go down together were in sync
 //! together.
-
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![cfg_attr(test, allow(clippy::too_many_lines, reason = "rules for the product"))]
+#![deny(clippy::disallowed_types)]
 
 mod apply;
 mod duty;

@@ -8,8 +8,8 @@
 //!
 //! `dfs-client` owns the locks, the tasks and the network. It passes the time as an argument, and
 //! it determines the order of these steps.
-
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "rules for the product"))]
+#![deny(clippy::disallowed_types)]
 
 pub mod acknowledged;
 pub mod arrival;

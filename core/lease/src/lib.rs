@@ -21,8 +21,8 @@
 //! A *claim* is the step before a change, or before a read of a file that others write to: all
 //! other mounts return the leases that are in its way. A *run* is what a mount has cached under one
 //! leader; a new run begins with an empty cache.
-
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![cfg_attr(test, allow(clippy::too_many_lines, reason = "rules for the product"))]
+#![deny(clippy::disallowed_types)]
 
 mod answers;
 mod cache;

@@ -10,6 +10,15 @@
 //! it writes, and the caller discards whatever a failed one wrote. A host's kernel checks
 //! permission bits (`default_permissions`); the server only stores what they are checked against.
 //! What users may do is checked here, by `access`.
+#![cfg_attr(
+    test,
+    allow(
+        clippy::fn_params_excessive_bools,
+        clippy::too_many_lines,
+        clippy::disallowed_methods,
+        reason = "rules for the product"
+    )
+)]
 
 mod access;
 mod acl;

@@ -1,5 +1,6 @@
 //! No command may make the replicated state panic or fail. Every metadata server applies the same
 //! commands, so such a command would stop them all. None may exceed the bound on rows either.
+#![allow(clippy::disallowed_methods, reason = "rules for the product")]
 #![allow(
     clippy::unwrap_used,
     clippy::print_stderr,

@@ -4,8 +4,8 @@
 //! What a failure does to a chain is never modelled here. The planner takes nodes away and asks the
 //! functions that the metadata group itself uses: `next_chain`, `apply` and `plan_moves` of
 //! dfs-chain, and `majority` of dfs-common. So a forecast cannot differ from what happens.
-
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![cfg_attr(test, allow(clippy::fn_params_excessive_bools, reason = "rules for the product"))]
+#![deny(clippy::disallowed_types)]
 
 mod availability;
 mod change;

@@ -21,8 +21,8 @@
 //!
 //! There is one state machine per chain because every rule above depends on the epoch, so all of
 //! this state changes together.
-
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![cfg_attr(test, allow(clippy::fn_params_excessive_bools, reason = "rules for the product"))]
+#![deny(clippy::disallowed_types)]
 
 mod admission;
 mod effect;

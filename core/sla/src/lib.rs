@@ -3,7 +3,7 @@
 //! The series is all that the figures depend on, so anybody can compute them again. A second
 //! without a probe counts neither as up nor as down.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 mod failures;
 mod report;

@@ -1,5 +1,11 @@
 //! Tests of the client against clusters in memory. They are one program, so that shared code is
 //! built only once.
+#![allow(
+    clippy::fn_params_excessive_bools,
+    clippy::too_many_lines,
+    clippy::disallowed_methods,
+    reason = "rules for the product"
+)]
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod conflicts;

@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use crate::harness::cluster::Servers;
-use crate::harness::from_environment;
 use crate::harness::program::{self, Program};
 use crate::harness::run::run;
 use crate::harness::shrink::shrink;
+use crate::harness::{from_environment, seeds};
 
 fn servers(program: &Program) -> Servers {
     match std::env::var("MODEL_SERVERS").as_deref() {
@@ -51,7 +51,7 @@ fn explain(program: &Program) -> String {
 
 #[test]
 fn random_programs_do_what_the_documents_say() {
-    let count = from_environment("MODEL_PROGRAMS", 20_000);
+    let count = from_environment("MODEL_PROGRAMS", seeds(20_000));
     let first = from_environment("MODEL_SEED", 1);
     let seconds = from_environment("MODEL_SECONDS", u64::MAX);
     let keep_going = from_environment("MODEL_KEEP_GOING", 0);
@@ -89,7 +89,7 @@ fn random_programs_do_what_the_documents_say() {
 fn the_same_seed_does_the_same() {
     const TRIES: usize = 8;
 
-    let count = from_environment("MODEL_TWICE", 100);
+    let count = from_environment("MODEL_TWICE", seeds(100).max(20));
     let differ: Vec<u64> = (1..=count)
         .filter(|&seed| {
             let program = program::random(seed);

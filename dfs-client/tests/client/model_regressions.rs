@@ -16,7 +16,7 @@ const MIB: u64 = 1 << 20;
 
 /// Runs the steps under several seeds, which differ in the order in which requests arrive.
 fn must_hold(servers: Servers, steps: &[Step]) {
-    must_hold_under(0..8, servers, steps);
+    must_hold_under(0..crate::harness::seeds(8), servers, steps);
 }
 
 fn must_hold_under(seeds: impl IntoIterator<Item = u64>, servers: Servers, steps: &[Step]) {
@@ -1127,7 +1127,7 @@ fn a_write_that_was_cut_and_is_not_kept_is_told() {
         open(0),
         Step::ReadOn { m: 0, h: 1, times: 2 },
     ];
-    for seed in 0..8 {
+    for seed in 0..crate::harness::seeds(8) {
         let program = Program {
             seed,
             steps: steps.to_vec(),

@@ -4,7 +4,7 @@
 //! alike, so it delays only those that take the most (max-min fairness). The limit falls while the
 //! server is busy and a light client uses it, rises while the server has time to spare, and ends
 //! when no light client is left.
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -225,7 +225,6 @@ mod tests {
     }
 
     impl Server {
-        #[expect(clippy::disallowed_methods, reason = "an Instant has no other origin")]
         fn new(capacity: u32) -> Self {
             let now = Instant::now();
             let rule = Rule::new(now, 1);

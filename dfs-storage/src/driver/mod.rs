@@ -10,7 +10,7 @@
 //! the lock of one chain, so chains work in parallel and a write changes threads no more often than
 //! it must.
 
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 mod chain;
 mod configure;

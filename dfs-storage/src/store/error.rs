@@ -90,6 +90,7 @@ const fn code_of(scarce: Scarce) -> ErrorCode {
 }
 
 impl From<StoreError> for Error {
+    #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: StoreError) -> Self {
         let code = match &error {
             StoreError::NoSpace { .. } => ErrorCode::NoSpace,

@@ -13,7 +13,7 @@
 //! Linearizability* (2017), whose cache of (operations placed, value) makes the search affordable.
 //! If every value is written once and there is no CAS, the method of Gibbons and Korach, *Testing
 //! Shared Memories* (1997), needs no search at all.
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 
 mod counterexample;
 mod linearizable;

@@ -11,7 +11,7 @@
 //! participants, and lists the files with what they do. `invariants` checks them, and `shrink`
 //! reduces a failing schedule.
 //! See docs/RELIABILITY.md.
-#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(clippy::disallowed_types)]
 #![allow(
     clippy::pedantic,
     clippy::panic,

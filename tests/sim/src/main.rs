@@ -1,4 +1,5 @@
 //! `cargo xtask sim`: runs seeds on every core and prints the results.
+#![allow(clippy::disallowed_methods, reason = "only the library is pure")]
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
 mod progress;
@@ -223,12 +224,11 @@ fn planted(name: &str) -> ExitCode {
         }
         plant(None);
         let seconds = start.elapsed().as_secs_f64();
-        match found {
-            Some((seed, violation)) => println!("| {} | {seed} | {seconds:.1} | {} |", bug.name(), violation.invariant),
-            None => {
-                missed += 1;
-                println!("| {} | NOT FOUND in {searched} | {seconds:.1} | |", bug.name());
-            }
+        if let Some((seed, violation)) = found {
+            println!("| {} | {seed} | {seconds:.1} | {} |", bug.name(), violation.invariant);
+        } else {
+            missed += 1;
+            println!("| {} | NOT FOUND in {searched} | {seconds:.1} | |", bug.name());
         }
     }
     if missed == 0 {

@@ -18,7 +18,7 @@ const LONGEST: Duration = Duration::from_secs(2);
 
 #[test]
 fn others_work_on_while_the_cluster_is_attacked() {
-    let cluster = DevCluster::up_alone();
+    let cluster = DevCluster::up();
     let target = Target::new(&cluster.data).unwrap();
     let attacks = [
         (Attack::Strangers, 300),

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_tests::history::Appender;
-use dfs_tests::{DevCluster, LoopDisk, run_in, shell};
+use dfs_tests::{DevCluster, LoopDisk, drop_caches, run_in, shell};
 
 /// How long one dead server may hold up an application, its return included. Detection by silence
 /// alone would take longer.
@@ -51,8 +51,9 @@ fn one_dead_server_costs_a_pause_and_nothing_else() {
             log.longest()
         );
         log.check();
+        drop_caches(&cluster.mount);
         shell(&format!(
-            "echo 3 > /proc/sys/vm/drop_caches; sha256sum < {}/big | cmp - {}/sum",
+            "sha256sum < {}/big | cmp - {}/sum",
             cluster.mount.display(),
             cluster.local().display()
         ));
@@ -102,7 +103,7 @@ fn one_server_that_stands_still_costs_a_pause_and_nothing_else() {
 
 #[test]
 fn writes_wait_for_a_second_replica_and_then_say_why_not() {
-    let mut cluster = DevCluster::up();
+    let cluster = DevCluster::up();
     fs::write(cluster.mount.join("kept"), vec![3; 300_000]).unwrap();
     shell(&format!("sync -f {}/kept", cluster.mount.display()));
     cluster.kill("storage-1");
@@ -112,11 +113,10 @@ fn writes_wait_for_a_second_replica_and_then_say_why_not() {
     thread::sleep(Duration::from_secs(3));
 
     // The last copy has everything that was acknowledged, so reading it is safe.
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     assert!(fs::read(cluster.mount.join("kept")).unwrap() == vec![3; 300_000]);
 
     // A write waits, and in the end fails instead of hanging or pretending to succeed.
-    cluster.mostly_waits();
     let start = Instant::now();
     let refused = run_in(&cluster.mount, "echo new > kept-new && sync kept-new");
     assert!(!refused.ok(), "a write below quorum was acknowledged");
@@ -165,7 +165,7 @@ fn when_nothing_is_written_any_two_nodes_may_go_at_once() {
         cluster.wait_at_rest(HEALED_WITHIN);
         cluster.kill_together(&victims, || {});
         thread::sleep(Duration::from_millis(500));
-        shell("echo 3 > /proc/sys/vm/drop_caches");
+        drop_caches(&cluster.mount);
         let start = Instant::now();
         for file in 0..round {
             assert!(
@@ -257,7 +257,7 @@ fn a_returning_node_gets_what_it_missed() {
     cluster.kill("storage-1");
     cluster.kill("storage-3");
     thread::sleep(Duration::from_secs(3));
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     let read = |name: &str| fs::read(at.join(name)).unwrap();
     assert!(read("rewritten") == vec![2; 9_500_000]);
     assert!(read("truncated") == vec![1; 5_000_001]);
@@ -270,12 +270,11 @@ fn a_returning_node_gets_what_it_missed() {
 
 #[test]
 fn a_dead_cluster_never_hangs_the_mount() {
-    let mut cluster = DevCluster::up();
+    let cluster = DevCluster::up();
     let file = fs::File::create(cluster.mount.join("open")).unwrap();
     for name in ["meta-1", "meta-2", "meta-3", "storage-1", "storage-2", "storage-3"] {
         cluster.kill(name);
     }
-    cluster.mostly_waits();
     let start = Instant::now();
     assert!(fs::metadata(cluster.mount.join("anything")).is_err());
     assert!(

@@ -80,7 +80,7 @@ const LARGE: usize = 1_500;
 /// Without the caches, each of these calls would wait for the leader.
 #[test]
 fn what_is_cached_costs_no_request() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let dir = cluster.mount.join("dir");
     fs::create_dir(&dir).unwrap();
     for number in 0..LARGE {

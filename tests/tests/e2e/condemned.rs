@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_tests::process::run;
-use dfs_tests::{DevCluster, shell};
+use dfs_tests::{DevCluster, drop_caches, shell};
 use serde_json::Value;
 
 const NODES: [&str; 3] = ["storage-1", "storage-2", "storage-3"];
@@ -65,10 +65,6 @@ fn write_to_every_chain(cluster: &DevCluster) {
     file.sync_all().unwrap();
 }
 
-fn forget_caches() {
-    shell("echo 3 > /proc/sys/vm/drop_caches");
-}
-
 /// A short failure of something that all three disks share condemns all three stores. There is no
 /// other copy, so nothing is touched, and an administrator's command restores everything.
 #[test]
@@ -107,7 +103,7 @@ fn all_three_are_condemned_and_trusted() {
             .expect_ok("node trust");
     }
     well(&cluster);
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert_eq!(shell(&format!("sha256sum < {}", file.display())), sum);
     for node in NODES {
         assert!(!data(&cluster, node).join("chunks/poisoned").exists(), "{node}");
@@ -169,7 +165,7 @@ fn all_three_disks_fail_to_sync_at_once_and_nothing_that_was_synced_is_lost() {
     };
     wait_for("health", taken_back, detail);
     well(&cluster);
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert_eq!(shell(&format!("sha256sum < {}", file.display())), sum);
     cluster.verify_replicas();
     let again = cluster.mount.join("again");
@@ -232,7 +228,7 @@ fn a_condemned_store_is_kept_until_two_others_are_in_sync() {
         "{}",
         cluster.admin(&["scrub", "errors"]).stdout
     );
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert_eq!(shell(&format!("sha256sum < {}", file.display())), sum);
     cluster.verify_replicas();
     let _ = cluster.down().expect_ok("dev down");
@@ -266,7 +262,7 @@ fn a_store_that_was_rebuilt_is_not_rebuilt_again() {
     wait_for("its panic", || detail().contains("storage-2 met a bug"), detail);
     well(&cluster);
     assert_eq!(rebuilds(), "1");
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert_eq!(shell(&format!("sha256sum < {}", file.display())), sum);
     cluster.verify_replicas();
 }
@@ -354,7 +350,7 @@ fn two_last_servers_are_given_up() {
         detail,
     );
     // The chains came to rest after this was written, so the third node had all of it.
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert_eq!(shell(&format!("sha256sum < {}", file.display())), sum);
     let _ = cluster.down().expect_ok("dev down");
 }

@@ -11,6 +11,8 @@ use dfs_tests::hosts::address;
 use dfs_tests::{HostCluster, dfs};
 use serde_json::Value;
 
+use crate::interface::check_json;
+
 const BLOCK: usize = 4096;
 const HEALED_WITHIN: Duration = Duration::from_mins(1);
 
@@ -233,6 +235,7 @@ fn check(cluster: &HostCluster) {
 
     let lww = conflict(cluster, "lww", |found| found["state"] == "resolved");
     assert_eq!(lww["resolved"]["how"], "current");
+    assert_eq!(lww["settled"], lww["resolved"]);
     assert_eq!(lww["ranges"][0]["length"], BLOCK);
 
     // A mount resolves this one by itself.
@@ -270,6 +273,12 @@ fn check(cluster: &HostCluster) {
     let _ = kept.expect_ok("resolve --keep both");
     let sibling = mounts[1].join("by-hand").join(format!("file.conflict-{number}"));
     assert_eq!(content(&sibling), expected(OLD_HEAD));
+    check_json("conflicts list", || {
+        cluster.admin(&["conflicts", "list", "--all", "-o", "json"])
+    });
+    check_json("conflicts show", || {
+        cluster.admin(&["conflicts", "show", &number, "-o", "json"])
+    });
     let again = cluster.admin(&["conflicts", "resolve", &number, "--keep", "other"]);
     assert!(!again.ok() && again.stderr.contains("resolved"), "{}", again.stderr);
     for found in conflicts(cluster) {

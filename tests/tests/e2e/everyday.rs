@@ -222,7 +222,7 @@ fn nothing_readable_stands_on_the_servers_disks() {
     std::os::unix::fs::symlink(format!("target-{canary}"), directory.join("link")).unwrap();
     let _ = run_in(
         &directory,
-        &format!("sync && for i in $(seq 1 50); do echo {canary} > f$i; done; mv f1 {canary}-moved"),
+        &format!("sync . && for i in $(seq 1 50); do echo {canary} > f$i; done; mv f1 {canary}-moved"),
     )
     .expect_ok("write");
     let search = format!("! grep -raql {canary} {}", cluster.data.display());

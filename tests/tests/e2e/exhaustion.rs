@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, shell};
+use dfs_tests::{DevCluster, drop_caches, shell};
 
 const NODES: [&str; 3] = ["storage-1", "storage-2", "storage-3"];
 const WELL_WITHIN: Duration = Duration::from_mins(1);
@@ -58,7 +58,7 @@ fn all_is_there(cluster: &DevCluster, files: &[(PathBuf, String)]) {
         || cluster.admin(&["health"]).ok(),
         || cluster.admin(&["health", "detail"]).stdout,
     );
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     for (file, sum) in files {
         assert_eq!(&shell(&format!("sha256sum < {}", file.display())), sum);
     }

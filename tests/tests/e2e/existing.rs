@@ -58,7 +58,7 @@ fn work(directory: &Path) {
 
 #[test]
 fn old_directories_are_changed_without_a_round_for_each_change() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     old_tree(&mut cluster, "old");
     let (first, other) = (cluster.mount.clone(), cluster.mount_again());
     // Nobody is asked for what the first mount holds by now.
@@ -100,7 +100,7 @@ fn old_directories_are_changed_without_a_round_for_each_change() {
 
 #[test]
 fn files_of_a_small_directory_are_removed_against_the_order_of_its_listing_in_few_rounds() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     old_tree(&mut cluster, "old");
     let directories = fs::read_dir(cluster.mount.join("old")).unwrap();
     let listed = directories.flat_map(|directory| fs::read_dir(directory.unwrap().path()).unwrap());
@@ -118,7 +118,7 @@ fn files_of_a_small_directory_are_removed_against_the_order_of_its_listing_in_fe
 
 #[test]
 fn modes_and_owners_of_an_old_tree_are_changed_without_a_round_for_each_file() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     old_tree(&mut cluster, "old");
     let (first, other) = (cluster.mount.join("old"), cluster.mount_again().join("old"));
     thread::sleep(Duration::from_secs(1));
@@ -135,7 +135,7 @@ fn modes_and_owners_of_an_old_tree_are_changed_without_a_round_for_each_file() {
 #[test]
 fn a_large_directory_is_looked_at_and_removed_without_a_request_for_each_file() {
     const LARGE: usize = 11_000;
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let maker = cluster.mount_again();
     fs::create_dir(maker.join("large")).unwrap();
     for number in 0..LARGE {
@@ -166,7 +166,7 @@ fn a_large_directory_is_looked_at_and_removed_without_a_request_for_each_file() 
 #[test]
 fn files_of_a_large_directory_are_looked_up_and_renamed_in_any_order_without_a_request_for_each() {
     const LARGE: u32 = 3_000;
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let maker = cluster.mount_again();
     let scattered = || (0..LARGE).map(|turn| turn * 1_009 % LARGE);
     let old = |root: &Path, number: u32| root.join(format!("large/old-{number}"));
@@ -202,7 +202,7 @@ fn files_of_a_large_directory_are_looked_up_and_renamed_in_any_order_without_a_r
 
 #[test]
 fn what_is_fsynced_in_an_old_directory_survives_its_mount() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     old_tree(&mut cluster, "old");
     let directory = cluster.mount.join("old/directory-0");
     // From here on the mount holds the directory.

@@ -1,4 +1,5 @@
 //! Short fault runs with every kind of fault and two seeds. For longer ones: `cargo xtask faults`.
+#![expect(clippy::print_stdout, reason = "a failure shows its schedule")]
 
 use std::path::PathBuf;
 
@@ -16,19 +17,26 @@ fn survivable() -> Vec<Kind> {
     Kind::ALL.into_iter().filter(|kind| *kind != Kind::PowerAll).collect()
 }
 
+fn survive(seed: u64) {
+    let report = run::run(&Options {
+        seed,
+        seconds: SECONDS,
+        kinds: survivable(),
+        keep: kept(),
+        loud: false,
+    });
+    println!("{}\n{report}", report.schedule.join("\n"));
+    assert!(report.passed(), "seed {seed} failed");
+}
+
 #[test]
 fn nothing_is_lost_and_registers_are_linearizable_whatever_falls() {
-    for seed in 1..=2 {
-        let report = run::run(&Options {
-            seed,
-            seconds: SECONDS,
-            kinds: survivable(),
-            keep: kept(),
-            loud: false,
-        });
-        println!("{}\n{report}", report.schedule.join("\n"));
-        assert!(report.passed(), "seed {seed} failed");
-    }
+    survive(1);
+}
+
+#[test]
+fn nothing_is_lost_with_another_seed() {
+    survive(2);
 }
 
 #[test]

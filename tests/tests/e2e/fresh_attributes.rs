@@ -260,7 +260,7 @@ fn an_append_goes_where_the_file_ends_now() {
 
 #[test]
 fn others_see_an_open_files_writes_within_half_a_second_and_its_mounts_death_keeps_them() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let (a, b) = (cluster.mount.clone(), cluster.mount_again());
     let mut file = File::create(a.join("log")).unwrap();
     file.write_all(b"first").unwrap();

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_disk::{Disk, RealDisk};
-use dfs_tests::{DevCluster, LoopDisk, run_in, shell};
+use dfs_tests::{DevCluster, LoopDisk, drop_caches, run_in, shell};
 use rustix::fs::statvfs;
 
 /// Errors must come at once, not after some deadline.
@@ -37,7 +37,7 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
     let why = cluster.admin(&["why", "--last-error"]).stdout;
     assert!(why.contains("/fill") && why.contains("which disk is full"), "{why}");
 
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     assert_eq!(sum("kept"), kept);
     let health = cluster.admin(&["health", "detail"]);
     assert!(health.ok(), "a full disk is no fault: {}", health.stdout);
@@ -55,7 +55,7 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
         );
         thread::sleep(Duration::from_millis(500));
     }
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     assert_eq!(sum("kept"), kept);
     cluster.wait_healthy(Duration::from_secs(10));
     cluster.verify_replicas();
@@ -63,7 +63,7 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
 
 #[test]
 fn one_small_storage_node() {
-    let cluster = DevCluster::up_alone();
+    let cluster = DevCluster::up();
     let _ = cluster.down().expect_ok("dev down");
     let _disk = LoopDisk::fast_under(&cluster, "storage-2", "ext4", 700);
     let _ = cluster.start_all().expect_ok("dev up");

@@ -92,7 +92,7 @@ time.sleep(600)
 #[test]
 fn what_was_synced_without_a_word_survives_its_mount() {
     // Another cluster on the same disk can make the hold lapse, and then lengths are reported.
-    let cluster = DevCluster::up_alone();
+    let cluster = DevCluster::up();
     let pid = mount_of(&cluster);
     let ready = cluster.local().join("ready");
     let mut writer = Command::new("python3")

@@ -49,7 +49,7 @@ fn log_says(cluster: &DevCluster, what: &str) -> String {
 
 #[test]
 fn another_mount_sees_at_once_what_this_one_has_shown() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let (a, b) = (cluster.mount.clone(), cluster.mount_again());
     let mut longest = Duration::ZERO;
     for round in 0..6 {

@@ -275,7 +275,6 @@ fn a_mount_that_dies_while_it_punches_leaves_a_usable_file() {
         }
         cluster.kill("mount");
     });
-    cluster.mostly_waits();
     let done = punched.into_inner();
     assert!(done >= 5, "only {done} holes were punched");
     let last = starts[done % starts.len()];

@@ -71,20 +71,23 @@ libc = ctypes.CDLL(None, use_errno=True)
 class Handle(ctypes.Structure):
     _fields_ = [("size", ctypes.c_uint), ("kind", ctypes.c_int), ("bytes", ctypes.c_ubyte * 128)]
 
+def drop_caches():
+    assert os.spawnlp(os.P_WAIT, "mount", "mount", "--internal-only", "-o", "remount", sys.argv[1]) == 0
+
 root = os.open(sys.argv[1], os.O_RDONLY)
 os.makedirs(sys.argv[1] + "/a/b")
 with open(sys.argv[1] + "/a/b/file", "w") as file: file.write("content")
 for path in "a/b", "a/b/file":
     handle, mount = Handle(128), ctypes.c_int()
     assert libc.name_to_handle_at(root, path.encode(), ctypes.byref(handle), ctypes.byref(mount), 0) == 0
-    with open("/proc/sys/vm/drop_caches", "w") as caches: caches.write("3")
+    drop_caches()
     opened = libc.open_by_handle_at(root, ctypes.byref(handle), os.O_RDONLY)
     assert opened >= 0, (path, os.strerror(ctypes.get_errno()))
     print(os.read(opened, 10) if path.endswith("file") else os.listdir(opened))
     os.close(opened)
 
 os.unlink(sys.argv[1] + "/a/b/file")
-with open("/proc/sys/vm/drop_caches", "w") as caches: caches.write("3")
+drop_caches()
 assert libc.open_by_handle_at(root, ctypes.byref(handle), os.O_RDONLY) < 0, "a removed file"
 assert ctypes.get_errno() == 116, "ESTALE"
 "#;

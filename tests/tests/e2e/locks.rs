@@ -365,7 +365,6 @@ fn a_mount_that_is_gone_keeps_nobody_from_locking_for_ever() {
     let local = cluster.local();
     let _ = run_in(&local, &format!("flock {one}/file true")).expect_ok("a lock");
     cluster.kill("mount");
-    cluster.mostly_waits();
     // The dead mount decided about the file's locks, so nobody knows them until its session has
     // ended.
     let start = Instant::now();

@@ -40,6 +40,6 @@ fn an_fsync_after_all_replicas_lost_their_power_does_not_lie() {
 }
 
 fn read_past_caches(path: &Path) -> Vec<u8> {
-    dfs_tests::shell("echo 3 > /proc/sys/vm/drop_caches");
+    dfs_tests::drop_caches(path);
     fs::read(path).unwrap()
 }

@@ -1,7 +1,12 @@
 //! End-to-end tests with real processes, real mounts and ordinary tools.
 //!
-//! They are one program, so that shared code is compiled once and two clusters can run at the same
-//! time; see `dfs_tests::turn`.
+//! They are one program, so that shared code is compiled once. Each runs in a process of its own,
+//! beside others; `.config/nextest.toml` says how many.
+#![allow(
+    clippy::fn_params_excessive_bools,
+    clippy::too_many_lines,
+    reason = "rules for the product"
+)]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -35,6 +40,8 @@ mod growing;
 mod health;
 mod holds;
 mod holes;
+mod import;
+mod interface;
 mod keys;
 mod killed;
 mod levels;
@@ -44,6 +51,7 @@ mod logs;
 mod lost_mounts;
 mod lost_power;
 mod lost_power_overwrites;
+mod manual;
 mod mappings;
 mod members;
 mod metadata_disks;
@@ -63,6 +71,7 @@ mod planner;
 mod power_overwrites;
 mod programs;
 mod registers;
+mod releases;
 mod rot;
 mod sessions;
 mod sharing;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, LoopDisk, run_in, shell};
+use dfs_tests::{DevCluster, LoopDisk, drop_caches, run_in, shell};
 
 const SERVERS: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
 const WAIT: Duration = Duration::from_secs(30);
@@ -49,10 +49,6 @@ fn fill(cluster: &DevCluster, server: &str) {
     ));
 }
 
-fn forget_caches() {
-    shell("echo 3 > /proc/sys/vm/drop_caches");
-}
-
 #[test]
 fn all_metadata_disks_are_full_and_are_emptied_again() {
     let (cluster, _disks) = cluster();
@@ -82,7 +78,7 @@ fn all_metadata_disks_are_full_and_are_emptied_again() {
         ));
     }
     thread::sleep(A_WHILE);
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert_eq!(fs::read_to_string(at.join("file-7")).unwrap(), "7\n", "reading goes on");
     for server in SERVERS {
         fs::remove_file(filler(&cluster, server).with_file_name("of-others-2")).unwrap();
@@ -100,7 +96,7 @@ fn all_metadata_disks_are_full_and_are_emptied_again() {
     cluster.wait_healthy(WAIT);
     let _ = run_in(at, "mkdir new && echo x > new/x && sync new/x").expect_ok("room again");
     assert_eq!(pids, SERVERS.map(|server| cluster.pid(server)), "no process ended");
-    forget_caches();
+    drop_caches(&cluster.mount);
     let names = run_in(at, "ls | wc -l; cat moved file-22 file-40")
         .expect_ok("ls")
         .stdout;

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_tests::history::Appender;
-use dfs_tests::{DevCluster, dfs, shell};
+use dfs_tests::{DevCluster, dfs, drop_caches, shell};
 use serde_json::Value;
 
 const HEALED_WITHIN: Duration = Duration::from_mins(1);
@@ -24,10 +24,6 @@ fn wait_for(what: &str, bound: Duration, mut so: impl FnMut() -> bool) {
 
 fn disk(cluster: &DevCluster, node: &str) -> PathBuf {
     cluster.data.join("nodes").join(node).join("data")
-}
-
-fn forget_caches() {
-    shell("echo 3 > /proc/sys/vm/drop_caches");
 }
 
 fn write(at: &Path, byte: u8) {
@@ -48,7 +44,7 @@ fn a_replaced_disk_is_rebuilt_and_nothing_is_lost() {
         cluster.wait_healthy(HEALED_WITHIN);
     }
     // By now, none of the disks is one that the file was written to.
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert!(fs::read(&file).unwrap() == vec![7; 9_000_000]);
     cluster.verify_replicas();
 }
@@ -75,7 +71,7 @@ fn an_empty_disk_is_never_taken_for_the_last_complete_copy() {
         why.contains("storage-3 came with another disk") && why.contains("bring that disk back")
     });
     thread::sleep(Duration::from_secs(3));
-    forget_caches();
+    drop_caches(&cluster.mount);
     let read = fs::read(&file);
     assert!(
         read.as_ref().map_or(true, |bytes| *bytes == vec![7; 9_000_000]),
@@ -88,7 +84,7 @@ fn an_empty_disk_is_never_taken_for_the_last_complete_copy() {
     fs::rename(&kept, &old).unwrap();
     cluster.start("storage-3");
     cluster.wait_healthy(HEALED_WITHIN);
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert!(fs::read(&file).unwrap() == vec![7; 9_000_000]);
     write(&cluster.mount.join("new"), 9);
     cluster.verify_replicas();
@@ -125,7 +121,7 @@ fn the_last_copy_can_be_given_up_for_the_one_that_left_before_it() {
     // Nothing could be written while two of three were gone, so storage-2 has everything.
     cluster.start("storage-1");
     cluster.wait_healthy(HEALED_WITHIN);
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert!(fs::read(&file).unwrap() == vec![7; 9_000_000]);
     write(&cluster.mount.join("new"), 9);
     cluster.verify_replicas();
@@ -254,7 +250,7 @@ fn a_fourth_node_takes_over_chains_and_another_one_drains_and_is_removed_while_f
     assert!(log.longest() < Duration::from_millis(1_500), "{:?}", log.longest());
     cluster.wait_healthy(HEALED_WITHIN);
     cluster.verify_replicas();
-    forget_caches();
+    drop_caches(&cluster.mount);
     shell(&format!(
         "sha256sum < {}/big | cmp - {}/sum",
         cluster.mount.display(),
@@ -325,7 +321,7 @@ fn resyncs_can_be_paused_and_go_on() {
     write(&file, 8);
     let _ = cluster.admin(&["resync", "resume"]).expect_ok("resume");
     cluster.wait_healthy(HEALED_WITHIN);
-    forget_caches();
+    drop_caches(&cluster.mount);
     assert!(fs::read(&file).unwrap() == vec![8; 9_000_000]);
     cluster.verify_replicas();
 }
@@ -366,7 +362,7 @@ fn after_a_rolling_restart_every_node_heads_as_many_chains_as_before() {
         let began = Instant::now();
         let at = cluster.mount.join(format!("file-{}", round % 8));
         write(&at, round);
-        forget_caches();
+        drop_caches(&cluster.mount);
         assert!(fs::read(&at).unwrap() == vec![round; 9_000_000]);
         longest = longest.max(began.elapsed());
         let until = Instant::now() + Duration::from_secs(2);

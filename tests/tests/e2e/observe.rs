@@ -69,7 +69,7 @@ fn real_tools_get_what_they_expect() {
     fs::create_dir_all(pictures).unwrap();
     let browser = format!("console browser {pictures}");
     for line in ["why all", "top tmux", &browser, "collector", "load", "alerts"] {
-        script(&DevCluster::up_alone(), line);
+        script(&DevCluster::up_on_disk(), line);
     }
 }
 
@@ -82,20 +82,15 @@ fn rsyslog_ships_the_logs() {
 #[test]
 #[ignore = "long: cargo xtask long observe"]
 fn an_sla_of_half_an_hour_with_ten_faults() {
-    script(&DevCluster::up_alone(), "sla 10 180");
+    script(&DevCluster::up_on_disk(), "sla 10 180");
 }
 
 #[test]
 fn the_failover_demonstration_loses_nothing() {
     let cluster = DevCluster::up();
-    let timelines = json(dfs([
-        "plan",
-        "demo",
-        "--data",
-        cluster.data.to_str().unwrap(),
-        "-o",
-        "json",
-    ]));
+    let printed = dfs(["plan", "demo", "--data", cluster.data.to_str().unwrap(), "-o", "json"]);
+    crate::interface::check_json("plan demo", || printed.clone());
+    let timelines = json(printed);
     let timelines = timelines.as_array().unwrap();
     assert_eq!(timelines.len(), 4);
     for it in timelines {

@@ -76,7 +76,7 @@ fn use_registers(directory: &Path, turns: &[RwLock<()>], client: u32, load: &Loa
 }
 
 fn registers_through_failovers(seeds: std::ops::RangeInclusive<u64>) {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let mounts = [cluster.mount.clone(), cluster.mount_again()];
     for seed in seeds {
         let directories = mounts.each_ref().map(|mount| mount.join(format!("registers-{seed}")));
@@ -133,7 +133,7 @@ fn cached_registers_are_linearizable_with_ten_seeds() {
 /// The kernel reports no change of another mount to inotify, so `tail` looks by itself.
 #[test]
 fn tail_follows_the_appends_of_another_mount() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let (here, there) = (cluster.mount.join("log"), cluster.mount_again().join("log"));
     fs::write(&there, "begins\n").unwrap();
     let mut tail = Command::new("tail");
@@ -156,4 +156,16 @@ fn tail_follows_the_appends_of_another_mount() {
     assert!(delays.iter().all(|(_, is_right)| *is_right));
     // The machine may be busy, so the bound holds for most of them.
     assert!(delays[25].0 < Duration::from_millis(50), "{delays:?}");
+}
+
+/// Many tests rely on this to read from the servers.
+#[test]
+fn the_harness_can_make_the_kernel_forget_a_file() {
+    let cluster = DevCluster::up();
+    let sh = |line: &str| dfs_tests::run_in(&cluster.mount, line).expect_ok(line).stdout;
+    let cached_pages = || sh("fincore --raw --noheadings --output PAGES file");
+    sh("head -c 40960 /dev/urandom > file && sync file && cat file > /dev/null");
+    assert_eq!(cached_pages(), "10\n");
+    dfs_tests::drop_caches(&cluster.mount);
+    assert_eq!(cached_pages(), "0\n");
 }

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, dfs, run, run_in, shell};
+use dfs_tests::{DevCluster, dfs, drop_caches, run, run_in, shell};
 use serde_json::Value;
 
 /// From the flip to a healthy cluster.
@@ -43,8 +43,8 @@ impl Files {
     /// Checks that everything reads as it was written, from the disks.
     #[track_caller]
     fn check(&self) {
-        shell("echo 3 > /proc/sys/vm/drop_caches");
         for (path, expected) in &self.sums {
+            drop_caches(path);
             assert_eq!(&sum(path), expected, "{}", path.display());
         }
     }
@@ -321,7 +321,7 @@ fn the_damaged_node_was_the_last_server() {
         thread::sleep(Duration::from_millis(100));
     }
     assert!(why().contains("accept-data-loss"), "{}", why());
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     for (path, expected) in &files.sums {
         let read = run_in(
             &cluster.mount,
@@ -375,7 +375,7 @@ fn what_is_rotten_everywhere_is_an_error() {
     for node in ["storage-1", "storage-2", "storage-3"] {
         rot_second_block(&cluster, node);
     }
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     let error = fs::read(&path).unwrap_err();
     assert_eq!(error.raw_os_error(), Some(5), "{error}");
     wait_lost(&cluster);
@@ -393,6 +393,7 @@ fn what_is_rotten_everywhere_is_an_error() {
         verified.stdout,
         verified.stderr
     );
+    crate::interface::check_json("scrub errors", || cluster.admin(&["scrub", "errors", "-o", "json"]));
     let said = cluster.admin(&["scrub", "errors"]).stdout;
     assert!(said.contains("lost: write those blocks again, or restore"), "{said}");
     // A node with an empty disk waits for these blocks, and must not fill the logs meanwhile.
@@ -413,7 +414,7 @@ fn what_is_rotten_everywhere_is_an_error() {
         "head -c 200000 /dev/urandom > {0} && sync {0}",
         path.display()
     ));
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     assert_eq!(fs::read(&path).unwrap().len(), 200_000);
     let _ = cluster.admin(&["scrub", "start", "--wait"]).expect_ok("scrub");
     cluster.wait_healthy(Duration::from_secs(10));
@@ -421,7 +422,7 @@ fn what_is_rotten_everywhere_is_an_error() {
     for node in ["storage-1", "storage-2", "storage-3"] {
         rot_second_block(&cluster, node);
     }
-    shell("echo 3 > /proc/sys/vm/drop_caches");
+    drop_caches(&cluster.mount);
     assert_eq!(fs::read(&path).unwrap_err().raw_os_error(), Some(5));
     wait_lost(&cluster);
     fs::remove_file(&path).unwrap();

@@ -1,5 +1,4 @@
 //! Statements of docs/SEMANTICS.md about several mounts that no other test covers.
-//! (docs/statements.txt names the tests of each.)
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{ErrorKind, Read, Write};
@@ -137,7 +136,7 @@ fn a_name_that_others_use_is_removed_soon([first, other]: [&Path; 2]) {
 
 #[test]
 fn two_mounts_do_what_the_documents_say() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let (first, other) = (cluster.mount.clone(), cluster.mount_again());
     let mounts = [first.as_path(), other.as_path()];
     one_of_two_creates(mounts);

@@ -1,44 +1,19 @@
-//! Third-party test suites of file systems. They are crates, installed on first use.
+//! Third-party test suites of file systems. `cargo xtask` installs them.
 #![expect(clippy::print_stdout, reason = "the figures are for whoever runs this")]
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use dfs_tests::{DevCluster, shell};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-/// Installs the program of a crate beside the build, once.
-fn installed(name: &str, version: &str) -> PathBuf {
-    // Two installations of one crate at the same time take each other's files.
-    static INSTALLING: Mutex<()> = Mutex::new(());
-    let _turn = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/suites");
-    let program = root.join("bin").join(name);
-    if !program.exists() {
-        let installed = Command::new(env!("CARGO"))
-            .args(["install", "--locked", "--debug", "--version", version, "--root"])
-            .arg(&root)
-            .arg(name)
-            .env("CARGO_TARGET_DIR", root.join("build"))
-            .output()
-            .unwrap();
-        assert!(
-            installed.status.success(),
-            "{}",
-            String::from_utf8_lossy(&installed.stderr)
-        );
-    }
-    program
-}
-
 /// Runs the tests of `pjdfstest` whose names contain one of the patterns, or all of them, in a new
 /// directory below `mount`. Returns the summary. No test may fail.
-fn pjdfstest(program: &Path, cluster: &DevCluster, mount: &Path, patterns: &[&str]) -> String {
+fn pjdfstest(cluster: &DevCluster, mount: &Path, patterns: &[&str]) -> String {
     const CONFIGURATION: &str = r#"
         [features]
         posix_fallocate = {}
@@ -57,7 +32,7 @@ fn pjdfstest(program: &Path, cluster: &DevCluster, mount: &Path, patterns: &[&st
     }
     let configuration = cluster.data.join("pjdfstest.toml");
     fs::write(&configuration, CONFIGURATION).unwrap();
-    let found = Command::new(program)
+    let found = Command::new("pjdfstest")
         .args([
             Path::new("-c"),
             &configuration,
@@ -84,9 +59,8 @@ fn pjdfstest(program: &Path, cluster: &DevCluster, mount: &Path, patterns: &[&st
 /// attributes.
 #[test]
 fn pjdfstest_finds_nothing() {
-    let program = installed("pjdfstest", "0.2.2");
-    let cluster = DevCluster::up_alone();
-    let summary = pjdfstest(&program, &cluster, &cluster.mount, &[]);
+    let cluster = DevCluster::up();
+    let summary = pjdfstest(&cluster, &cluster.mount, &[]);
     // The others need a file system that can be mounted read-only, or another kernel.
     assert!(summary.contains(" 384 passed"), "{summary}");
 }
@@ -95,14 +69,13 @@ fn pjdfstest_finds_nothing() {
 /// changes a mode or an owner, and the other one has to show and enforce it at once.
 #[test]
 fn pjdfstest_finds_nothing_in_modes_and_owners_over_two_mounts() {
-    let program = installed("pjdfstest", "0.2.2");
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let mounts = [cluster.mount.clone(), cluster.mount_again()];
     let (link, next) = (cluster.local().join("mount"), cluster.local().join("next"));
     symlink(&mounts[0], &link).unwrap();
     symlink(&mounts[1], &next).unwrap();
     let summary = thread::scope(|scope| {
-        let suite = scope.spawn(|| pjdfstest(&program, &cluster, &link, &["chmod", "chown"]));
+        let suite = scope.spawn(|| pjdfstest(&cluster, &link, &["chmod", "chown"]));
         while !suite.is_finished() {
             renameat_with(CWD, &next, CWD, &link, RenameFlags::EXCHANGE).unwrap();
             thread::sleep(Duration::from_micros(50));
@@ -132,15 +105,13 @@ fn fsx(seeds: u64, operations: u64) {
         "posix_fadvise",
         "copy_file_range",
     ];
-    let program = installed("fsx", "0.3.2");
-    let cluster = DevCluster::up_alone();
+    let cluster = DevCluster::up();
     let configuration = cluster.data.join("fsx.toml");
     let weights = WEIGHTS.join(" = 1.0\n");
     fs::write(&configuration, format!("flen = 1048576\n[weights]\n{weights} = 1.0\n")).unwrap();
     let run = |seed: u64| {
         shell(&format!(
-            "{} -q -f {} -N {operations} -S {seed} -P {} {}/fsx-{seed}",
-            program.display(),
+            "fsx -q -f {} -N {operations} -S {seed} -P {} {}/fsx-{seed}",
             configuration.display(),
             cluster.data.display(),
             cluster.mount.display()
@@ -160,7 +131,7 @@ fn fsx(seeds: u64, operations: u64) {
 
 #[test]
 fn fsx_reads_what_it_wrote() {
-    fsx(4, 3_000);
+    fsx(2, 2_000);
 }
 
 #[test]
@@ -171,11 +142,14 @@ fn fsx_reads_what_it_wrote_with_a_hundred_seeds() {
 
 /// Runs a script of tests/suites on a new cluster. It fails if its programs do.
 fn script(name: &str) {
-    script_with(name, &[]);
+    run_script(&DevCluster::up_on_disk(), name, &[]);
 }
 
 fn script_with(name: &str, settings: &[(&str, &str)]) {
-    let cluster = DevCluster::up_alone();
+    run_script(&DevCluster::up(), name, settings);
+}
+
+fn run_script(cluster: &DevCluster, name: &str, settings: &[(&str, &str)]) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites").join(name);
     let mut bash = Command::new("bash");
     bash.args(["-euo", "pipefail"]).arg(script).current_dir(cluster.local());

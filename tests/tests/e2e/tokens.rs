@@ -27,7 +27,7 @@ fn issue(cluster: &DevCluster, directory: &Path, arguments: &[&str]) -> PathBuf 
 
 #[test]
 fn a_token_lets_somebody_use_one_directory_for_a_while() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let projects = cluster.mount.join("projects");
     fs::create_dir(&projects).unwrap();
     fs::set_permissions(&projects, fs::Permissions::from_mode(0o777)).unwrap();

@@ -19,7 +19,7 @@ fn list(cluster: &DevCluster, path: &Path) -> Vec<serde_json::Value> {
 
 #[test]
 fn a_removed_tree_comes_back_with_its_data() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let (first, other) = (cluster.mount.clone(), cluster.mount_again());
     let home = first.join("home");
     fs::create_dir(&home).unwrap();
@@ -75,7 +75,7 @@ fn a_removed_tree_comes_back_with_its_data() {
 
 #[test]
 fn the_trash_is_emptied_by_time_and_by_hand() {
-    let cluster = DevCluster::up_alone();
+    let cluster = DevCluster::up();
     let mount = cluster.mount.clone();
     let (short, long, none) = (mount.join("short"), mount.join("long"), mount.join("none"));
     for (directory, time) in [(&short, "2s"), (&long, "1d"), (&none, "off")] {

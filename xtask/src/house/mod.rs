@@ -1,6 +1,6 @@
 //! `cargo xtask house` lists the crates with their dependencies and sizes, and what there should be
-//! less of: long files, long functions, bool parameters, errors made from text, wide comments,
-//! unbounded channels, and files that use each other in a circle.
+//! less of: long files, wide comments, and files that use each other in a circle. Clippy has no
+//! lints for these; `clippy.toml` has the other rules.
 //!
 //! A test fails when one of these counts exceeds its limit. When you reduce a count, lower its
 //! limit.
@@ -8,20 +8,18 @@
 mod circles;
 #[cfg(test)]
 mod dependencies;
-mod documents;
 mod source;
-#[cfg(test)]
-mod statements;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result};
 
 use source::Source;
 
+use crate::run::root;
+
 const FILE_LINES_MAX: usize = 700;
-const FUNCTION_LINES_MAX: usize = 80;
 const COMMENT_WIDTH_MAX: usize = 100;
 
 struct Package {
@@ -35,10 +33,6 @@ struct Measure {
     what: &'static str,
     limit: usize,
     found: Vec<String>,
-}
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 fn crates() -> Result<Vec<Package>> {
@@ -63,7 +57,7 @@ impl Package {
         let manifest = fs::read_to_string(&at).with_context(|| at.display().to_string())?;
         let name = manifest.lines().find_map(|line| line.strip_prefix("name = "));
         let name = name.context("a crate without a name")?.trim_matches('"').to_owned();
-        let mut sources = Source::read_all(directory, &root())?;
+        let mut sources = Source::read_all(directory, root())?;
         let tests: Vec<_> = sources.iter().flat_map(Source::test_modules).collect();
         for source in &mut sources {
             source.is_test |= tests.iter().any(|test| source.within.starts_with(test.as_str()));
@@ -85,38 +79,14 @@ impl Package {
     fn product(&self) -> impl Iterator<Item = &Source> {
         self.sources.iter().filter(|source| !source.is_test)
     }
-
-    fn bool_parameters(&self) -> Vec<String> {
-        self.product().flat_map(Source::bool_parameters).collect()
-    }
-
-    /// None in dfs-common, which turns reasons into errors.
-    fn errors_from_text(&self) -> Vec<String> {
-        let counts = self.name != "dfs-common";
-        let sources = self.product().filter(|_| counts);
-        sources.flat_map(Source::errors_from_text).collect()
-    }
 }
 
 fn measures(crates: &[Package]) -> Vec<Measure> {
     let all = || crates.iter().flat_map(|package| &package.sources);
     let product = || crates.iter().flat_map(Package::product);
     let long = product().filter(|source| source.code_lines() > FILE_LINES_MAX);
-    let functions = product().flat_map(|source| source.long_functions(FUNCTION_LINES_MAX));
     let wide = all().flat_map(|source| source.wide_comments(COMMENT_WIDTH_MAX));
-    let unbounded =
-        product().flat_map(|source| source.lines_with(&["unbounded_channel(", "mpsc::channel::<", "mpsc::channel()"]));
     vec![
-        Measure {
-            what: "errors made from a text, not from a Reason",
-            limit: 0,
-            found: crates.iter().flat_map(Package::errors_from_text).collect(),
-        },
-        Measure {
-            what: "bool parameters",
-            limit: 0,
-            found: crates.iter().flat_map(Package::bool_parameters).collect(),
-        },
         Measure {
             what: "files over 700 lines, their tests aside",
             limit: 0,
@@ -125,29 +95,9 @@ fn measures(crates: &[Package]) -> Vec<Measure> {
                 .collect(),
         },
         Measure {
-            what: "functions over 80 lines",
-            limit: 0,
-            found: functions.collect(),
-        },
-        Measure {
             what: "comments wider than 100 characters",
             limit: 0,
             found: wide.collect(),
-        },
-        Measure {
-            what: "lines of documents wider than 100 characters",
-            limit: 0,
-            found: documents::wide_lines(&root(), COMMENT_WIDTH_MAX),
-        },
-        Measure {
-            what: "functions in docs/FLOWS.md that do not exist",
-            limit: 0,
-            found: documents::lost_functions(&root()),
-        },
-        Measure {
-            what: "channels without a bound",
-            limit: 0,
-            found: unbounded.collect(),
         },
         Measure {
             what: "files that use each other in a circle",
@@ -162,10 +112,7 @@ fn measures(crates: &[Package]) -> Vec<Measure> {
 
 pub(crate) fn show() -> Result<()> {
     let crates = crates()?;
-    eprintln!(
-        "{:<13} {:>6} {:>5} {:>5} {:>6}  largest file",
-        "crate", "lines", "files", "bools", "errors"
-    );
+    eprintln!("{:<13} {:>6} {:>5}  largest file", "crate", "lines", "files");
     for package in &crates {
         let lines: usize = package.product().map(Source::code_lines).sum();
         let largest = package.product().max_by_key(|source| source.code_lines());
@@ -173,11 +120,9 @@ pub(crate) fn show() -> Result<()> {
             format!("{} ({})", source.name(), source.code_lines())
         });
         eprintln!(
-            "{:<13} {lines:>6} {:>5} {:>5} {:>6}  {largest}",
+            "{:<13} {lines:>6} {:>5}  {largest}",
             package.name,
-            package.product().count(),
-            package.bool_parameters().len(),
-            package.errors_from_text().len()
+            package.product().count()
         );
         if !package.uses().is_empty() {
             eprintln!("{:<13} uses {}", "", package.uses().join(", "));

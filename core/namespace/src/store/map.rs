@@ -54,6 +54,7 @@ pub enum StoreError {
 }
 
 impl From<StoreError> for Error {
+    #[expect(clippy::disallowed_methods, reason = "the text is that of a typed error")]
     fn from(error: StoreError) -> Self {
         Self::new(ErrorCode::Internal, with_sources(&error))
     }

@@ -25,13 +25,13 @@ mod world;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use crate::harness::from_environment;
+use crate::harness::{from_environment, seeds};
 use plan::{FaultKind, Plan};
 use world::{Log, run};
 
 #[test]
 fn mounts_that_share_files_see_each_others_changes_through_all_faults() {
-    let count = from_environment("SHARING_SEEDS", 1_000);
+    let count = from_environment("SHARING_SEEDS", seeds(1_000));
     let first = from_environment("SHARING_FROM", 1);
     let started = Instant::now();
     let (mut calls, mut simulated_ms) = (0, 0);
@@ -55,7 +55,7 @@ fn mounts_that_share_files_see_each_others_changes_through_all_faults() {
 #[test]
 fn appenders_go_on_beside_one_that_was_stopped_or_evicted() {
     for kind in [FaultKind::Pause, FaultKind::Evict] {
-        for seed in 1..=150 {
+        for seed in 1..=seeds(150) {
             if let Err(violation) = run(&Plan::of_appenders(seed, kind), Log::Off).verdict {
                 panic!("{kind:?}, seed {seed}: {violation}");
             }
@@ -65,7 +65,7 @@ fn appenders_go_on_beside_one_that_was_stopped_or_evicted() {
 
 #[test]
 fn appends_under_a_hold_outlast_an_election() {
-    for seed in 1..=100 {
+    for seed in 1..=seeds(100) {
         if let Err(violation) = run(&Plan::of_expired_hold(seed), Log::Off).verdict {
             panic!("seed {seed}: {violation}");
         }
@@ -74,7 +74,7 @@ fn appends_under_a_hold_outlast_an_election() {
 
 #[test]
 fn a_writer_that_stands_still_beside_a_reader_loses_nothing() {
-    for seed in 1..=from_environment("STANDSTILLS", 100) {
+    for seed in 1..=from_environment("STANDSTILLS", seeds(100)) {
         let outcome = run(&Plan::of_standstill(seed), Log::On);
         if let Err(violation) = outcome.verdict {
             panic!("{}\nseed {seed}: {violation}", outcome.log.join("\n"));
@@ -88,7 +88,7 @@ fn seeds_that_have_failed_pass() {
     for seed in [
         1_301, 3_045, 3_707, 8_917, 10_231, 10_504, 16_671, 28_043, 71_413, 78_362, 84_243, 88_810, 96_029,
     ] {
-        for _ in 0..40 {
+        for _ in 0..seeds(40) {
             if let Err(violation) = run(&Plan::draw(seed), Log::Off).verdict {
                 panic!("seed {seed}: {violation}");
             }

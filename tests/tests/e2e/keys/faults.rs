@@ -12,7 +12,7 @@ use super::{SERVERS, health_says, read_anew, rotate, serves, text};
 
 #[test]
 fn mounts_go_on_without_key_servers_and_new_ones_are_told_why_they_cannot() {
-    let mut cluster = DevCluster::up();
+    let cluster = DevCluster::up();
     let mount = cluster.mount.clone();
     for file in ["credentials", "admin"].map(|name| cluster.data.join(name).join("files.key")) {
         assert!(!file.exists(), "{}", file.display());
@@ -23,7 +23,6 @@ fn mounts_go_on_without_key_servers_and_new_ones_are_told_why_they_cannot() {
     assert_eq!(read_anew(&cluster, "first").unwrap(), "one");
 
     cluster.kill("keys-2");
-    cluster.mostly_waits();
     fs::write(mount.join("second"), "two").unwrap();
     let refused = read_anew(&cluster, "first").unwrap_err().stderr;
     assert!(refused.contains("majority") || refused.contains("quorum"), "{refused}");

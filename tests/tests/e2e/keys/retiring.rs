@@ -62,7 +62,7 @@ fn under_load(own: &Path, (old, count): (&Path, usize), during: impl FnOnce()) -
 
 #[test]
 fn a_rotation_under_load_survives_both_leaders_and_leaves_nothing_that_the_old_version_opens() {
-    const FILES: usize = 2_000;
+    const FILES: usize = 600;
     let mut cluster = DevCluster::up();
     let (mount, backup) = (cluster.mount.clone(), cluster.local().join("backup"));
     fill(&mount.join("old"), FILES);
@@ -104,7 +104,7 @@ fn clients_hardly_notice_the_rotation_of_20_000_files() {
     let mut ratios = Vec::new();
     // A cluster for each round, since the load adds files.
     for _ in 0..5 {
-        let mut cluster = DevCluster::up_alone();
+        let mut cluster = DevCluster::up_on_disk();
         let (mount, old) = (cluster.mount.clone(), cluster.mount_again().join("old"));
         fill(&mount.join("old"), FILES);
         let load = |name: &str, during: &mut dyn FnMut()| p99(under_load(&mount.join(name), (&old, FILES), during));

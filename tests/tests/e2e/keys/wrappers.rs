@@ -92,7 +92,7 @@ fn recover(cluster: &DevCluster, shares: [&Path; 2], more: &[&str]) -> dfs_tests
 #[test]
 fn any_of_three_hsms_opens_the_files_and_two_custodians_replace_all() {
     assert!(Path::new(MODULE).exists(), "install softhsm2 and opensc");
-    let mut cluster = DevCluster::up();
+    let cluster = DevCluster::up();
     let (local, hsms) = (cluster.local(), Hsms(cluster.local()));
     fs::write(cluster.mount.join("file"), "content").unwrap();
     for name in SERVERS {
@@ -128,7 +128,6 @@ fn any_of_three_hsms_opens_the_files_and_two_custodians_replace_all() {
 
     hsms.remove("keys-3");
     hsms.restart_all(&cluster);
-    cluster.mostly_waits();
     let refused = read_anew(&cluster, "file").unwrap_err().stderr;
     assert!(refused.contains("no key server has opened the master key"), "{refused}");
     fs::write(cluster.mount.join("meanwhile"), "too").unwrap();

@@ -6,7 +6,6 @@ use std::thread;
 use std::time::Duration;
 
 use dfs_tests::hosts::{Hosts, address};
-use dfs_tests::turn::Turn;
 use dfs_tests::{Finished, Running, dfs, run};
 
 use super::{eventually, refused, text};
@@ -16,7 +15,6 @@ struct Machines {
     running: Vec<Running>,
     hosts: Hosts,
     root: tempfile::TempDir,
-    _turn: Turn,
 }
 
 impl Machines {
@@ -53,7 +51,6 @@ impl Drop for Machines {
 #[test]
 fn storage_nodes_and_a_host_join_with_tokens_that_count_once() {
     let mut it = Machines {
-        _turn: Turn::shared(),
         running: Vec::new(),
         hosts: Hosts::new(5),
         root: tempfile::tempdir_in("/var/tmp").unwrap(),

@@ -135,7 +135,7 @@ fn a_sample_of_the_table_holds_on_two_mounts_through_a_failover() {
 #[test]
 #[ignore = "long: cargo xtask long access"]
 fn the_whole_table_holds_and_others_verify_its_audit_trail() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up_on_disk();
     print!("{}", matrix(&mut cluster, 1));
     let (local, mount) = (cluster.local(), cluster.mount.display());
     let _ = run_in(

@@ -56,7 +56,7 @@ fn soon(what: &str, mut is_done: impl FnMut() -> bool) {
 
 #[test]
 fn users_work_with_ordinary_tools_where_they_may() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let host = cluster.mount.clone();
     let (open, project) = (host.join("open"), host.join("project"));
     fs::create_dir(&open).unwrap();

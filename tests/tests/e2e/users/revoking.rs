@@ -49,7 +49,7 @@ fn a_disabled_user_is_refused_everywhere_within_a_second() {
 
 #[test]
 fn tokens_sessions_and_certificates_are_revoked_within_a_second() {
-    let mut cluster = DevCluster::up_alone();
+    let mut cluster = DevCluster::up();
     let shared = cluster.mount.join("shared");
     fs::write(&shared, "x").unwrap();
     let (inode, data) = (

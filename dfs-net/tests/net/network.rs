@@ -1,4 +1,5 @@
 //! Two endpoints in one process, connected over real sockets.
+#![allow(clippy::disallowed_methods, reason = "rules for the product")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

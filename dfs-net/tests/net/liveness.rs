@@ -1,4 +1,5 @@
 //! Which observations count as the death of a process, and which do not.
+#![allow(clippy::fn_params_excessive_bools, reason = "rules for the product")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

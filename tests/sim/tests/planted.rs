@@ -1,0 +1,29 @@
+//! Checks the checker: the simulator finds every bug that can be planted in the servers.
+//!
+//! A bug is planted for the whole process, so this is a program of its own.
+
+use dfs_common::planted::{Bug, plant};
+use dfs_sim::{Log, Schedule, run};
+
+/// The seeds that are tried if the one in `planted.txt` no longer finds its bug.
+const SEEDS: u64 = 10_000;
+
+#[test]
+fn every_planted_bug_is_found() {
+    for &bug in Bug::EVERY {
+        let name = format!("{bug:?} ");
+        let known = include_str!("../planted.txt")
+            .lines()
+            .find_map(|line| line.strip_prefix(&name)?.parse().ok());
+        plant(Some(bug));
+        let mut seeds = known.into_iter().chain(1..=SEEDS);
+        let found = seeds.find(|&seed| run(&Schedule::draw(seed), Log::Off).violation.is_some());
+        assert!(found.is_some(), "no seed finds that {}", bug.name());
+        if found != known {
+            println!(
+                "write this into tests/sim/planted.txt: {name}{}",
+                found.unwrap_or_default()
+            );
+        }
+    }
+}

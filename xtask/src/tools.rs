@@ -1,0 +1,150 @@
+//! Installs what the checks need: packages of the system with apt-get, and the rest below
+//! `target/tools`.
+
+use std::fs::File;
+use std::os::unix::fs::MetadataExt;
+
+use anyhow::{Result, bail, ensure};
+
+use crate::run::{cargo, command, search_path, tools};
+use crate::steps::Lane;
+
+/// A program, and the Debian package that has it.
+const PACKAGES: [(&str, &str); 21] = [
+    ("faketime", "faketime"),
+    ("fincore", "util-linux-extra"),
+    ("fusermount3", "fuse3"),
+    ("getfattr", "attr"),
+    ("git", "git"),
+    ("ip", "iproute2"),
+    ("jq", "jq"),
+    ("losetup", "mount"),
+    ("mkfs.ext4", "e2fsprogs"),
+    ("mkfs.xfs", "xfsprogs"),
+    ("nft", "nftables"),
+    ("pgrep", "procps"),
+    ("pkcs11-tool", "opensc"),
+    ("python3", "python3"),
+    ("rsync", "rsync"),
+    ("setfacl", "acl"),
+    ("shellcheck", "shellcheck"),
+    ("softhsm2-util", "softhsm2"),
+    ("sqlite3", "sqlite3"),
+    ("strace", "strace"),
+    ("xz", "xz-utils"),
+];
+
+/// These packages are only unpacked, because installing them would start their servers.
+const UNPACKED: [(&str, &str); 2] = [("amtool", "prometheus-alertmanager"), ("promtool", "prometheus")];
+
+/// Suites of tests for file systems.
+const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
+
+const PYTHON_LINTERS: &str = "ruff==0.17.8 mypy==2.5.0";
+
+pub(crate) fn is_installed(program: &str) -> bool {
+    std::env::split_paths(&search_path()).any(|directory| directory.join(program).is_file())
+}
+
+fn is_root() -> bool {
+    std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
+}
+
+fn missing_packages() -> Vec<&'static str> {
+    let missing = PACKAGES.into_iter().filter(|(program, _)| !is_installed(program));
+    let mut missing: Vec<_> = missing.map(|(_, package)| package).collect();
+    let makes_environments = command("python3", "-c").arg("import ensurepip").output();
+    if !makes_environments.is_ok_and(|output| output.status.success()) {
+        missing.push("python3-venv");
+    }
+    missing
+}
+
+/// Names everything that the end-to-end tests need and that cannot be installed from here.
+pub(crate) fn check_machine() -> Result<()> {
+    let mut lacking = Vec::new();
+    if !is_root() {
+        lacking.push("root, for mounts, loop devices and network namespaces".to_owned());
+    } else if let Err(error) = File::open("/dev/fuse") {
+        lacking.push(format!("/dev/fuse ({error}); try: modprobe fuse"));
+    }
+    let packages = missing_packages();
+    if !(packages.is_empty() || is_root() && is_installed("apt-get")) {
+        lacking.push(format!("these packages, by Debian's names: {}", packages.join(" ")));
+    }
+    if !lacking.is_empty() {
+        bail!(
+            "the tests need\n  - {}\nAs root on Debian or Ubuntu, this command installs the packages itself.",
+            lacking.join("\n  - ")
+        );
+    }
+    Ok(())
+}
+
+pub(crate) fn install_packages(lane: Lane) -> Result<()> {
+    let packages = missing_packages();
+    if packages.is_empty() {
+        return Ok(());
+    }
+    let line = format!("install -yq --no-install-recommends {}", packages.join(" "));
+    ensure!(is_root(), "packages are missing; as root, run: apt-get {line}");
+    eprintln!("installing {}", packages.join(" "));
+    lane.run(&mut command("apt-get", "update -q"))?;
+    lane.run(command("apt-get", &line).env("DEBIAN_FRONTEND", "noninteractive"))
+}
+
+fn unpack(lane: Lane, package: &str) -> Result<()> {
+    let directory = tools().join("debian");
+    std::fs::create_dir_all(&directory)?;
+    let script = r#"apt-get update -q && apt-get download "$0" && dpkg-deb -x "$0"_*.deb . && rm "$0"_*.deb"#;
+    lane.run(command("sh", "-c").args([script, package]).current_dir(directory))
+}
+
+pub(crate) fn install_programs(lane: Lane) -> Result<()> {
+    install_nextest(lane)?;
+    for (program, package) in UNPACKED {
+        if !is_installed(program) && is_root() && is_installed("apt-get") {
+            unpack(lane, package)?;
+        }
+    }
+    for (name, version) in SUITES {
+        if !tools().join("bin").join(name).exists() {
+            install_crate(lane, name, version)?;
+        }
+    }
+    let python = tools().join("python");
+    if !python.join("bin/mypy").exists() {
+        lane.run(command("python3", "-m venv").arg(&python))?;
+        lane.run(&mut command(
+            python.join("bin/pip"),
+            &format!("install -q --no-compile {PYTHON_LINTERS}"),
+        ))?;
+    }
+    // Compiling cargo-deny takes minutes, so only a prebuilt one is installed.
+    if !is_installed("cargo-deny") && is_installed("micromamba") {
+        let mut create = command("timeout", "120 micromamba create -qy -c conda-forge cargo-deny=0.19 -p");
+        if let Err(error) = lane.run(create.arg(tools().join("deny"))) {
+            eprintln!("{error:#}");
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn install_nextest(lane: Lane) -> Result<()> {
+    if is_installed("cargo-nextest") {
+        return Ok(());
+    }
+    install_crate(lane, "cargo-nextest", "0.9.143")
+}
+
+/// Compiles a program as quickly as possible. None of them has much to compute.
+fn install_crate(lane: Lane, name: &str, version: &str) -> Result<()> {
+    eprintln!("compiling {name} {version}");
+    let mut install = cargo(&format!("install --locked --debug --version {version} {name} --root"));
+    install.arg(tools()).env("CARGO_TARGET_DIR", tools().join("build"));
+    lane.run(
+        install
+            .env("CARGO_PROFILE_DEV_DEBUG", "false")
+            .env("CARGO_INCREMENTAL", "0"),
+    )
+}
