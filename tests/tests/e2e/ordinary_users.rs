@@ -207,6 +207,11 @@ fn ordinary_users_get_no_more_than_is_theirs() {
 const OWN_CLUSTER: &str = r#"
 chmod 755 . && mount -t tmpfs -o mode=755 tmpfs . && cd "$PWD"
 mknod -m 666 fuse c 10 229 && mount --bind fuse /dev/fuse
+# fusermount3 needs this link, which a system that has never booted lacks.
+if [ ! -e /etc/mtab ]; then
+    mkdir upper work && mount -t overlay -o lowerdir=/etc,upperdir=upper,workdir=work overlay /etc
+    ln -s /proc/self/mounts /etc/mtab
+fi
 install -m 755 "$DFS" dfs && install -d -o 65534 -g 65534 home && cd home
 setpriv --reuid 65534 --regid 65534 --clear-groups env -i HOME="$PWD" PATH="$PATH" bash -ec '
     mkdir mnt
