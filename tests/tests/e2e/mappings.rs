@@ -104,7 +104,7 @@ while not ended and time.time() < until:
     ended, _ = os.waitpid(reader, os.WNOHANG)
     time.sleep(0.01)
 for node in nodes: os.kill(int(node), signal.SIGCONT)
-print("ended" if ended else "hangs")
+print("ended" if ended else "hangs", flush=True)
 os._exit(0)
 "#;
 
