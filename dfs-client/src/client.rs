@@ -12,6 +12,7 @@ mod names;
 mod opening;
 mod pages;
 mod readings;
+mod reopening;
 mod syncs;
 mod xattrs;
 

@@ -90,7 +90,10 @@ impl Mount {
         let run = self.programs.lock().end(inode);
         if let Some(run) = run {
             let mount = Arc::clone(self);
-            tokio::spawn(async move { mount.report_program(inode, run).await });
+            tokio::spawn(async move {
+                mount.report_program(inode, run).await;
+                mount.programs.lock().ended(inode);
+            });
         }
     }
 
@@ -137,7 +140,12 @@ impl Mount {
         if attributes.mode & EXECUTE_BITS == 0 || self.session.is_holding(inode) {
             return Ok(());
         }
-        match self.ask_for_programs(inode, None).await {
+        let mut runs = self.ask_for_programs(inode, None).await;
+        if matches!(runs, Ok(true)) {
+            self.finish_closes_everywhere(inode).await;
+            runs = self.ask_for_programs(inode, None).await;
+        }
+        match runs {
             Ok(true) => Err(Reason::ProgramRuns(inode).into()),
             Ok(false) => Ok(()),
             Err(error) => {

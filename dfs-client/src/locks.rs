@@ -22,7 +22,8 @@ use std::time::Duration;
 use dfs_common::wire::meta::{AwaitedLock, MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::{
-    Error, ErrorCode, FileLock, LockFamily, LockOwner, LockRange, LockRefusal, LockTable, Result, RetryClass,
+    Error, ErrorCode, FileLock, InodeId, LockFamily, LockKind, LockOwner, LockRange, LockRefusal, LockTable, Result,
+    RetryClass,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -55,6 +56,7 @@ impl Mount {
         let mut released = locks.released.subscribe();
         let claiming = Claiming::begin(&locks, wanted.owner);
         let mut waiting = None;
+        let mut has_waited_for_closes = false;
         let outcome = loop {
             if claiming.is_closed() {
                 tokio::select! {
@@ -77,6 +79,16 @@ impl Mount {
             let is_taken = |error: &Error| matches!(error.code, ErrorCode::LockConflict | ErrorCode::LocksUnknown);
             if !outcome.as_ref().is_err_and(is_taken) {
                 break outcome;
+            }
+            let is_conflict = outcome
+                .as_ref()
+                .is_err_and(|error| error.code == ErrorCode::LockConflict);
+            if is_conflict
+                && wait == LockWait::Never
+                && !std::mem::replace(&mut has_waited_for_closes, true)
+                && matches!(self.test_after_closes(file, wanted).await, Ok(None))
+            {
+                continue;
             }
             if wanted.owner.family == LockFamily::Flock && locks.has(&wanted.owner) {
                 // flock(2) releases the lock that it converts. Otherwise two owners that convert
@@ -136,6 +148,12 @@ impl Mount {
         {
             return Err(refused(LockRefusal::Conflict(held)));
         }
+        let is_given_up = |held: &FileLock| {
+            held.owner == wanted.owner && held.kind == LockKind::Exclusive && held.range.overlaps(wanted.range)
+        };
+        if wanted.kind == LockKind::Shared && locks.known.lock().table.iter().any(is_given_up) {
+            self.write_back(inode, locks).await;
+        }
         let waits = wait != LockWait::Never;
         let answer = self
             .change_locks(
@@ -158,7 +176,15 @@ impl Mount {
         answer?;
         // If the owner closes the file meanwhile, its unlock waits for this exchange to end, and
         // then releases what it finds.
-        locks.known.lock().table.acquire(wanted).map_err(refused)
+        {
+            let mut known = locks.known.lock();
+            known.table.acquire(wanted).map_err(refused)?;
+            if known.decider == Decider::Mount {
+                known.earlier.add(&wanted);
+            }
+        }
+        self.catch_up(file).await;
+        Ok(())
     }
 
     /// Records a lock that the owner may have although its call failed. If the owner had a lock in
@@ -227,6 +253,24 @@ impl Mount {
 
     /// Returns a lock that conflicts with this one.
     pub(crate) async fn test_lock(&self, file: &FileState, wanted: FileLock) -> Result<Option<FileLock>> {
+        match self.find_conflict(file, wanted).await? {
+            Some(_) => self.test_after_closes(file, wanted).await,
+            None => Ok(None),
+        }
+    }
+
+    /// The same after a conflict, which may be with a descriptor that is closed already.
+    async fn test_after_closes(&self, file: &FileState, wanted: FileLock) -> Result<Option<FileLock>> {
+        let locks = self.locks.get(file.inode);
+        if locks.is_some_and(|locks| locks.decide(|_| ()).is_some()) {
+            self.finish_closes(file.inode).await;
+        } else {
+            self.finish_closes_everywhere(file.inode).await;
+        }
+        self.find_conflict(file, wanted).await
+    }
+
+    async fn find_conflict(&self, file: &FileState, wanted: FileLock) -> Result<Option<FileLock>> {
         let locks = self.locks.get(file.inode).filter(|locks| locks.session == file.session);
         if let Some(held) = locks.and_then(|locks| locks.decide(|table| table.conflict(&wanted))) {
             return Ok(held);
@@ -291,7 +335,7 @@ impl Mount {
             let _exchange = locks.exchange.lock().await;
             done = locks.decide(release);
             if done.is_none() && locks.concerns(&owner) {
-                self.write_back(file).await;
+                self.write_back(inode, &locks).await;
                 let op = NamespaceOp::Unlock { inode, owner, range };
                 self.change_locks(file, &locks, op).await?;
                 done = Some(release(&mut locks.known.lock().table));
@@ -322,8 +366,19 @@ impl Mount {
 
     /// Sends what was written under a lock before the lock is released, so that the next owner sees
     /// it, on whichever mount.
-    async fn write_back(self: &Arc<Self>, file: &Arc<FileState>) {
-        if let Err(error) = self.flush(file, self.deadline()).await {
+    async fn write_back(self: &Arc<Self>, inode: InodeId, locks: &FileLocks) {
+        let holders = {
+            let mut known = locks.known.lock();
+            let mut holders = std::mem::take(&mut known.earlier);
+            known.table.iter().for_each(|lock| holders.add(lock));
+            holders
+        };
+        // Not only the owner of an exclusive lock may have mapped the file, but also its children.
+        let locked = holders.any_exclusive.then_some(inode);
+        self.publish_stores(locked, holders.processes.into_iter().collect())
+            .await;
+        let Some(file) = self.open_file(inode) else { return };
+        if let Err(error) = self.flush(&file, self.deadline()).await {
             // The next fsync or close returns the error to the writer.
             tracing::warn!(
                 inode = file.inode.0,

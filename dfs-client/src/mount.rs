@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
+use dfs_common::wire::callback::FileUse;
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ChainId, FileHandleId, InodeId, Level, Result, SessionId};
 use dfs_crypto::nonce::NonceSource;
@@ -40,9 +41,6 @@ const REMEMBERED: NonZeroUsize = NonZeroUsize::new(65_536).unwrap();
 /// hide a write only if more closes than this overtake it.
 const JUST_WRITTEN: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
 
-/// Most files whose pages are dropped at the same time. Each occupies a thread.
-const DROPS_TOGETHER: usize = 16;
-
 /// How long a call waits for the group when the lease has run out. A machine that was suspended
 /// gets an answer within this time, or its calls fail until it does.
 const LEASE_PATIENCE: Duration = Duration::from_secs(2);
@@ -72,8 +70,8 @@ pub(crate) struct Mount {
     pub(crate) allowances: Allowances,
     pub(crate) programs: Mutex<Programs>,
     pub(crate) kernel_pages: KernelPages,
-    /// For calls that have the kernel drop pages.
-    pub(crate) page_drops: Arc<Semaphore>,
+    /// How often this mount has lost its leases or its holds.
+    pub(crate) lapses: AtomicU64,
     pub(crate) numbers: AtomicU64,
     started: Instant,
 }
@@ -107,6 +105,7 @@ struct Closed {
     unsynced: Unsynced,
     /// Whether everything that others wrote to it is durable.
     foreign_durable: bool,
+    elsewhere: FileUse,
 }
 
 /// The errors that were reported through a handle: late writes that failed, and changes that the
@@ -212,7 +211,7 @@ impl Mount {
             allowances: Allowances::default(),
             programs: Mutex::default(),
             kernel_pages: KernelPages::default(),
-            page_drops: Arc::new(Semaphore::new(DROPS_TOGETHER)),
+            lapses: AtomicU64::new(0),
             numbers: AtomicU64::new(0),
             started: Instant::now(),
         }
@@ -260,7 +259,7 @@ impl Mount {
         drop(files);
         let mut inner = file.inner.lock();
         inner.learn(&attributes);
-        inner.watch.looked_ms = self.now_ms();
+
         inner.view(&attributes)
     }
 
@@ -293,13 +292,20 @@ impl Mount {
             let own_change = closed.as_ref().and_then(|closed| closed.own_change);
             let newest = files.newer_than(attributes, session).unwrap_or(attributes);
             let mut inner = FileCore::new(newest.clone(), &data.layout, own_change);
+            inner.watch.length_as_of = inner.history(session).others;
+            inner.watch.checked_as_of = self.lapses.load(Ordering::Acquire);
             if let Some(closed) = closed {
+                // The write lease may have outlived the close.
+                inner.readers.granted(closed.elsewhere);
                 inner.unsynced = closed.unsynced;
                 inner.unvouched = u64::from(!closed.foreign_durable);
             }
             if let Some(earlier) = earlier {
-                self.kernel_pages.forget(inode, u64::MAX);
-                inner.inherit(&mut earlier.inner.lock(), earlier.session);
+                let mut before = earlier.inner.lock();
+                if before.errors.total() > 0 || !before.is_committed() {
+                    self.kernel_pages.forget(inode, u64::MAX);
+                }
+                inner.inherit(&mut before, earlier.session);
             }
             let file = Arc::new(FileState {
                 volume: attributes.volume,
@@ -313,7 +319,7 @@ impl Mount {
                 inner: Mutex::new(inner),
                 progress: watch::Sender::new(0),
                 gate: RwLock::new(()),
-                page_reads: RwLock::new(()),
+
                 commit_turn: tokio::sync::Mutex::new(()),
                 lease_turn: tokio::sync::Mutex::new(()),
                 in_flight: Semaphore::new(self.bounds.file_in_flight_bytes),
@@ -327,7 +333,11 @@ impl Mount {
         inner.opens += 1;
         inner.learn(attributes);
         let keep = inner.own_change == Some(attributes.change) || planted::is(Bug::PagesKept);
-        inner.watch.has_pages |= keep;
+        if is_new && keep {
+            let others = inner.history(session).others;
+            inner.watch.give();
+            inner.watch.note_age(others);
+        }
         if is_new && !keep {
             inner.note_foreign();
         }
@@ -387,6 +397,7 @@ impl Mount {
             let closed = Closed {
                 own_change: inner.own_change,
                 level: file.write_level,
+                elsewhere: inner.readers.file_use(),
                 foreign_durable: inner.foreign_unsynced().is_none(),
                 unsynced: std::mem::take(&mut inner.unsynced),
             };
@@ -426,11 +437,21 @@ impl Mount {
     /// `voids` is the file's `change`, if the kernel is told to drop what it has cached of the
     /// file.
     pub(crate) fn add_handle(&self, file: Arc<FileState>, mode: OpenMode, voids: Option<u64>) -> FileHandleId {
+        let handle = self.new_handle(file, mode, voids);
+        let mut files = self.files.lock();
+        let id = FileHandleId(files.next_handle);
+        files.next_handle += 1;
+        files.handles.insert(id, handle);
+        id
+    }
+
+    pub(crate) fn new_handle(&self, file: Arc<FileState>, mode: OpenMode, voids: Option<u64>) -> Arc<Handle> {
+        file.inner.lock().watch.is_mappable |= mode.read && mode.write;
         let reported = Reported {
             late: file.inner.lock().errors.sample(),
             refused: self.session.open_handle(file.inode),
         };
-        let handle = Arc::new(Handle {
+        Arc::new(Handle {
             file,
             mode,
             synced: Mutex::new(reported),
@@ -438,12 +459,7 @@ impl Mount {
             seen_by_writes: Mutex::new(reported.late),
             ahead: Mutex::new(Ahead::default()),
             voids: Mutex::new(voids),
-        });
-        let mut files = self.files.lock();
-        let id = FileHandleId(files.next_handle);
-        files.next_handle += 1;
-        files.handles.insert(id, handle);
-        id
+        })
     }
 
     pub(crate) fn handle(&self, id: FileHandleId) -> Result<Arc<Handle>> {

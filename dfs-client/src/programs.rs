@@ -17,6 +17,8 @@ pub(crate) struct Programs {
     files: BTreeMap<InodeId, Running>,
     /// Number of the last start that the leader had to be told of.
     last: u64,
+    /// Files whose last program has ended, while the leader has not confirmed that.
+    ending: Vec<InodeId>,
 }
 
 impl Programs {
@@ -41,7 +43,19 @@ impl Programs {
             return None;
         }
         self.files.remove(&inode);
+        self.ending.push(inode);
         Some(Run { number, is_over: true })
+    }
+
+    /// The leader has heard what [`Programs::end`] returned, or never will.
+    pub(crate) fn ended(&mut self, inode: InodeId) {
+        if let Some(at) = self.ending.iter().position(|&other| other == inode) {
+            self.ending.swap_remove(at);
+        }
+    }
+
+    pub(crate) fn is_ending(&self, inode: InodeId) -> bool {
+        self.ending.contains(&inode)
     }
 
     pub(crate) fn any_runs(&self, inode: InodeId) -> bool {

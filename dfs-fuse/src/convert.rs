@@ -166,6 +166,16 @@ pub(crate) fn dot_attr(inode: InodeId) -> FileAttr {
     }
 }
 
+/// Attributes for `readdirplus` that the kernel refuses, so that it lists the entry and caches
+/// nothing. (fuser cannot send the usual node 0 without losing the entry's inode number.)
+pub(crate) fn withheld_attr(attributes: &Attributes) -> FileAttr {
+    FileAttr {
+        size: u64::MAX,
+        kind: file_type(attributes.kind),
+        ..dot_attr(attributes.inode)
+    }
+}
+
 pub(crate) fn system_time(stamp: Timestamp) -> SystemTime {
     let (seconds, nanos) = stamp.to_parts();
     let whole = Duration::from_secs(seconds.unsigned_abs());
@@ -243,7 +253,8 @@ pub(crate) fn open_mode(flags: OpenFlags) -> OpenMode {
         read: access != OpenAccMode::O_WRONLY,
         // Linux truncates for O_RDONLY | O_TRUNC too. The kernel has checked write permission.
         write: access != OpenAccMode::O_RDONLY || truncate,
-        append: flags.0 & libc::O_APPEND != 0,
+        // A descriptor that only reads needs nothing special, and can then be mapped on any kernel.
+        append: flags.0 & libc::O_APPEND != 0 && access != OpenAccMode::O_RDONLY,
         truncate,
         direct: flags.0 & libc::O_DIRECT != 0,
         execute: flags.0 & FMODE_EXEC != 0,

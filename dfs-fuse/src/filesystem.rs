@@ -7,6 +7,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use dfs_client::{Client, SyncScope};
@@ -24,6 +25,7 @@ use crate::access_times::AccessTimes;
 use crate::capabilities::{self, AccessLists};
 use crate::convert::{self, Creation};
 use crate::handlers::{Asker, Handlers};
+use crate::kernel::Kernel;
 use crate::locks::Lock;
 use crate::stat::StatReply;
 use crate::transfer::Transfer;
@@ -36,11 +38,17 @@ pub(crate) struct Adapter {
 }
 
 impl Adapter {
-    pub(crate) fn new(client: Client, runtime: Handle, lists: AccessLists, times: AccessTimes) -> Self {
+    pub(crate) fn new(
+        client: Client,
+        runtime: Handle,
+        kernel: Arc<Kernel>,
+        lists: AccessLists,
+        times: AccessTimes,
+    ) -> Self {
         Self {
             lists,
             root: client.root(),
-            handlers: Handlers::new(client, runtime, lists, times),
+            handlers: Handlers::new(client, runtime, kernel, lists, times),
         }
     }
 
@@ -421,13 +429,19 @@ impl Filesystem for Adapter {
         mode: u32,
         umask: u32,
         flags: i32,
-        _drops_privileges: bool,
+        drops_privileges: bool,
         owner: Owner,
         reply: ReplyCreate,
     ) {
         let new = Creation::new(self.creator(owner), mode, umask);
-        self.handlers
-            .create(request, self.place(parent, name), new, flags, reply);
+        self.handlers.create(
+            request,
+            self.place(parent, name),
+            new,
+            flags,
+            drops_privileges.into(),
+            reply,
+        );
     }
 
     /// `O_TMPFILE`.

@@ -112,6 +112,12 @@ impl Ids {
         Ok(())
     }
 
+    /// Whether the kernel checks what local users do with this file. On a user's mount, only the
+    /// cluster does.
+    pub(crate) fn is_checked_here(&self, attributes: &Attributes) -> bool {
+        self.0.is_some() || attributes.rights.is_none()
+    }
+
     pub(crate) fn is_squashed(&self, caller: Caller) -> bool {
         self.0.as_ref().is_some_and(|host| host.uid == caller.uid)
     }

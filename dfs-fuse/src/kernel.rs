@@ -1,56 +1,223 @@
-//! Makes the kernel drop attributes and pages that it has cached.
+//! Brings the kernel's cache up to date: its attributes, and the pages and lengths of open files.
 
 use std::fs::File;
-use std::io::Write;
-use std::sync::Weak;
+use std::ops::Range;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
-use dfs_client::KernelCache;
+use dfs_client::{KernelCache, Refresh};
 use dfs_common::InodeId;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use tokio::sync::oneshot;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep, timeout};
 
-/// `FUSE_NOTIFY_INVAL_INODE`.
-const INVALIDATE_INODE: i32 = 2;
+use crate::open_files::{OpenFile, OpenFiles};
+use crate::recent::Recent;
+use crate::{notifications, processes};
 
-/// Length of a notification: `fuse_out_header` and `fuse_notify_inval_inode_out`.
-const NOTIFICATION_BYTES: u32 = 40;
+const EVERYTHING: Range<u64> = 0..u64::MAX;
 
+/// How long a notification waits for a good moment, and in which steps.
+const PATIENCE: Duration = Duration::from_millis(500);
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// A notification about one page takes microseconds, unless that page is locked.
+const ONE_PAGE: Duration = Duration::from_millis(2);
+
+/// How long the kernel's queue is watched for a moment in which it is empty. Whatever was in it at
+/// first has been read by then.
+const QUEUE_PATIENCE: Duration = Duration::from_millis(50);
+
+/// What is known once the mount exists.
+#[derive(Debug)]
 pub(crate) struct Device {
     /// Open as long as the mount is served.
-    pub(crate) device: Weak<File>,
-    /// The inode where the mount begins. The kernel's number for it is 1.
-    pub(crate) root: InodeId,
+    pub(crate) file: Weak<File>,
+    /// Major and minor number of the mount.
+    pub(crate) number: Option<(u32, u32)>,
+    /// A notification about pages waits for requests to this mount. If the mount is killed meanwhile,
+    /// somebody must abort them.
+    pub(crate) may_wait: bool,
 }
 
-impl Device {
-    /// fuser can send this too, but does not return whether the kernel knew the inode.
-    ///
-    /// If `offset` is negative, the kernel drops only the attributes. Otherwise it also drops the
-    /// pages from that offset on.
-    fn invalidate(&self, inode: InodeId, offset: i64) -> bool {
-        let Some(device) = self.device.upgrade() else {
-            return false;
-        };
-        let inode = if inode == self.root { InodeId::ROOT } else { inode };
-        let mut notification = Vec::with_capacity(NOTIFICATION_BYTES as usize);
-        notification.extend(NOTIFICATION_BYTES.to_ne_bytes());
-        notification.extend(INVALIDATE_INODE.to_ne_bytes());
-        notification.extend(0_u64.to_ne_bytes());
-        notification.extend(inode.get().to_ne_bytes());
-        notification.extend(offset.to_ne_bytes());
-        notification.extend(0_i64.to_ne_bytes());
-        (&*device).write_all(&notification).is_ok()
+#[derive(Debug)]
+pub(crate) struct Kernel {
+    /// The inode where the mount begins. The kernel's number for it is 1.
+    root: InodeId,
+    device: OnceLock<Device>,
+    threads: OnceLock<Vec<u32>>,
+    /// Lookups that wait for the cluster. Nobody knows yet which files they are about.
+    lookups: AtomicU32,
+    pub(crate) files: Arc<OpenFiles>,
+    pub(crate) recent: Arc<Recent>,
+}
+
+/// A lookup that waits for the cluster. To be dropped after its answer.
+#[derive(Debug)]
+pub(crate) struct Lookup(Arc<Kernel>);
+
+impl Drop for Lookup {
+    fn drop(&mut self) {
+        self.0.lookups.fetch_sub(1, Ordering::AcqRel);
     }
 }
 
-impl KernelCache for Device {
+impl Kernel {
+    pub(crate) fn new(root: InodeId) -> Self {
+        Self {
+            root,
+            device: OnceLock::new(),
+            threads: OnceLock::new(),
+            lookups: AtomicU32::new(0),
+            files: Arc::default(),
+            recent: Arc::default(),
+        }
+    }
+
+    pub(crate) fn connect(&self, device: Device) {
+        let _ = self.device.set(device);
+    }
+
+    pub(crate) fn look_up(self: &Arc<Self>) -> Lookup {
+        self.lookups.fetch_add(1, Ordering::AcqRel);
+        Lookup(Arc::clone(self))
+    }
+
+    fn device(&self) -> Option<Arc<File>> {
+        self.device.get()?.file.upgrade()
+    }
+
+    /// The device, for notifications about pages.
+    fn device_to_wait(&self) -> Option<Arc<File>> {
+        self.device.get().filter(|device| device.may_wait)?.file.upgrade()
+    }
+
+    /// Drops the pages of these bytes. A page that a write keeps locked has no valid content, and is
+    /// not waited for: that write may be waiting for the mount that waits for this.
+    pub(crate) async fn drop_around_write(&self, (inode, file): (InodeId, &OpenFile), bytes: Range<u64>) {
+        let Some(device) = self.device_to_wait() else { return };
+        let drop_pages = |bytes: Range<u64>| {
+            let device = Arc::clone(&device);
+            move || notifications::drop_pages(&device, inode, bytes)
+        };
+        let mut attempts = JoinSet::new();
+        let (mut avoided, mut last_seen) = (None, file.locked());
+        loop {
+            // A write that is still there after a pause is waiting for something.
+            let locked = file.locked();
+            if attempts.is_empty() || (locked.is_some() && locked == last_seen && locked != avoided) {
+                let page = locked.as_ref().map(|(page, _)| page.clone());
+                let page = page.filter(|page| page.start < bytes.end && bytes.start < page.end);
+                let parts = match &page {
+                    Some(page) => [bytes.start..page.start, page.end..bytes.end],
+                    None => [bytes.clone(), 0..0],
+                };
+                let (parts, page) = (parts.map(drop_pages), page.map(drop_pages));
+                attempts.spawn(async move {
+                    let _ = spawn_blocking(|| parts.into_iter().for_each(|part| part())).await;
+                    if let Some(page) = page {
+                        unless_locked(page, || true).await;
+                    }
+                });
+                avoided.clone_from(&locked);
+            }
+            last_seen = locked;
+            if timeout(PAUSE, attempts.join_next()).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    async fn refresh_file(&self, inode: InodeId, what: Refresh) {
+        let count = self.recent.changed();
+        let (Some(device), Some(file)) = (self.device_to_wait(), self.files.get(inode)) else {
+            return;
+        };
+        file.begin_refresh(count, what.length_bytes);
+        let until = Instant::now() + PATIENCE;
+        while file.is_busy() && Instant::now() < until {
+            sleep(PAUSE).await;
+        }
+        let moment = file.take_moment(what.length_bytes);
+        for thread in moment.threads {
+            processes::has_run(thread).await;
+        }
+        // The pages go first: the last one has zeros beyond the old end.
+        if what.drops_pages {
+            file.note_notified();
+            self.drop_around_write((inode, &file), EVERYTHING).await;
+            file.note_notified();
+        } else if moment.has_answers || self.lookups.load(Ordering::Acquire) > 0 {
+            file.note_notified();
+            notifications::drop_attributes(&device, inode);
+        }
+        if let Some(length_bytes) = what.length_bytes.filter(|&length_bytes| length_bytes > 0) {
+            let is_locked = || {
+                file.locked()
+                    .is_some_and(|(page, _)| page.contains(&(length_bytes - 1)))
+            };
+            unless_locked(move || notifications::extend(&device, inode, length_bytes), is_locked).await;
+        }
+    }
+}
+
+/// Sends a notification about one page, and waits for it unless a write seems to have that page.
+async fn unless_locked(notify: impl FnOnce() + Send + 'static, may_be_locked: impl Fn() -> bool) {
+    let (begins, has_begun) = oneshot::channel();
+    let mut sent = spawn_blocking(move || {
+        let _ = begins.send(());
+        notify();
+    });
+    let _ = has_begun.await;
+    while timeout(ONE_PAGE, &mut sent).await.is_err() && !may_be_locked() {}
+}
+
+fn has_requests(device: &File) -> bool {
+    let mut watched = [PollFd::new(device, PollFlags::IN)];
+    poll(&mut watched, Some(&Timespec::default())).is_ok() && watched[0].revents().contains(PollFlags::IN)
+}
+
+impl KernelCache for Kernel {
     fn drop_attributes(&self, inode: InodeId) -> bool {
-        self.invalidate(inode, -1)
+        let inode = if inode == self.root { InodeId::ROOT } else { inode };
+        self.device()
+            .is_some_and(|device| notifications::drop_attributes(&device, inode))
     }
 
     fn drop_pages(&self, inode: InodeId) {
-        // This waits for requests to this mount. If the mount is killed meanwhile, only root can
-        // end them.
-        if rustix::process::geteuid().is_root() {
-            self.invalidate(inode, 0);
+        if let Some(device) = self.device_to_wait() {
+            notifications::drop_pages(&device, inode, EVERYTHING);
         }
+    }
+
+    fn is_watched(&self, inode: InodeId) -> bool {
+        self.files.get(inode).is_some() && self.device_to_wait().is_some()
+    }
+
+    fn refresh(self: Arc<Self>, inode: InodeId, what: Refresh) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(async move { self.refresh_file(inode, what).await })
+    }
+
+    /// The kernel has queued the release before the close returns.
+    fn closes_arrived(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async move {
+            let until = Instant::now() + QUEUE_PATIENCE;
+            while self.device().is_some_and(|device| has_requests(&device)) && Instant::now() < until {
+                sleep(PAUSE).await;
+            }
+            for &thread in self.threads.get_or_init(processes::fuse_threads) {
+                if Some(thread) != processes::own_thread() {
+                    processes::has_run(thread).await;
+                }
+            }
+        })
+    }
+
+    fn mapped_by(&self, process: u32) -> Vec<InodeId> {
+        let number = self.device.get().and_then(|device| device.number);
+        number.map_or_else(Vec::new, |number| processes::mapped_by(process, number))
     }
 }

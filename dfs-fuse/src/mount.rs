@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 use crate::access_times::AccessTimes;
 use crate::capabilities::AccessLists;
 use crate::filesystem::Adapter;
-use crate::kernel::Device;
+use crate::kernel::{Device, Kernel};
 use crate::mounts::{self, FILE_SYSTEM_TYPE};
 
 /// Window of sequential read-ahead. The kernel starts every FUSE mount with 128 KiB, which keeps
@@ -213,12 +213,19 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
         path: path.clone(),
         source,
     };
-    let lists = if options.acl && options.checks != Checks::Cluster {
-        AccessLists::Obeyed
-    } else {
-        AccessLists::Absent
+    let lists = match options.checks {
+        _ if !options.acl => AccessLists::Absent,
+        Checks::Cluster => AccessLists::Passed,
+        Checks::Kernel | Checks::Both => AccessLists::Obeyed,
     };
-    let adapter = Adapter::new(client.clone(), runtime.clone(), lists, options.times());
+    let kernel = Arc::new(Kernel::new(client.root()));
+    let adapter = Adapter::new(
+        client.clone(),
+        runtime.clone(),
+        Arc::clone(&kernel),
+        lists,
+        options.times(),
+    );
     let config = session_config(options, runtime.metrics().num_workers());
     let is_root = rustix::process::geteuid().is_root();
     // Without a server the mount point would only give errors. A session of another user than root
@@ -241,10 +248,20 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
     // The kernel fails requests once the last descriptor of the device is closed, so this one must
     // not outlive the session.
     let device = Arc::new(File::from(session.as_fd().try_clone_to_owned().map_err(unmounted)?));
-    client.connect_kernel(Arc::new(Device {
-        device: Arc::downgrade(&device),
-        root: client.root(),
-    }));
+    let connection = Connection::of(&path).ok();
+    let may_wait = is_root || connection.as_ref().is_some_and(Connection::can_abort);
+    if !may_wait {
+        tracing::warn!(
+            "/sys/fs/fuse/connections is not mounted, so mappings on this mount see changes of other mounts only after \
+             a read, stat or open; mount it as root: mount -t fusectl none /sys/fs/fuse/connections"
+        );
+    }
+    kernel.connect(Device {
+        file: Arc::downgrade(&device),
+        number: connection.and_then(|connection| connection.number()),
+        may_wait,
+    });
+    client.connect_kernel(kernel);
     let (ended, waiting) = oneshot::channel();
     thread::Builder::new()
         .name("fuse-session".into())
@@ -382,10 +399,21 @@ impl Connection {
         })
     }
 
+    /// Whether this user may call [`Connection::abort`].
+    #[must_use]
+    pub fn can_abort(&self) -> bool {
+        self.control.is_some() || rustix::process::geteuid().is_root()
+    }
+
+    fn number(&self) -> Option<(u32, u32)> {
+        let (major, minor) = self.device.split_once(':')?;
+        Some((major.parse().ok()?, minor.parse().ok()?))
+    }
+
     /// Ends all requests. The mount stays, so that no program writes into the directory below it.
     ///
     /// # Errors
-    /// The kernel's error. Only root may do this.
+    /// The kernel's error.
     pub fn abort(self) -> io::Result<()> {
         if let Some(mut control) = self.control {
             return control.write_all(b"1");

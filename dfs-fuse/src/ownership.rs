@@ -8,6 +8,8 @@ use dfs_common::{ErrorCode, InodeId, Reason};
 
 /// Bits of `CapEff` (`capabilities(7)`).
 const CAP_CHOWN: u64 = 1 << 0;
+pub(crate) const CAP_DAC_OVERRIDE: u64 = 1 << 1;
+pub(crate) const CAP_DAC_READ_SEARCH: u64 = 1 << 2;
 const CAP_FOWNER: u64 = 1 << 3;
 
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +42,21 @@ pub(crate) fn check(
     Err(NotOwner(present.inode))
 }
 
-fn has_capability(status: &str, capability: u64) -> bool {
+/// The metadata group knows only a caller's uid. Returns the uid that has the powers which this
+/// thread has over a file of `owner` by its capabilities, if it has any.
+pub(crate) fn stand_in(thread: u32, owner: u32) -> Option<u32> {
+    if thread == 0 {
+        return Some(0);
+    }
+    let read = |name| std::fs::read_to_string(format!("/proc/{thread}/{name}")).unwrap_or_default();
+    if !has_capability(&read("status"), CAP_FOWNER | CAP_DAC_OVERRIDE) {
+        return None;
+    }
+    let uid_map = read("uid_map");
+    [0, owner].into_iter().find(|&uid| is_mapped(&uid_map, uid))
+}
+
+pub(crate) fn has_capability(status: &str, capability: u64) -> bool {
     let bits = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
     bits.and_then(|bits| u64::from_str_radix(bits.trim(), 16).ok())
         .is_some_and(|bits| bits & capability != 0)
@@ -48,7 +64,7 @@ fn has_capability(status: &str, capability: u64) -> bool {
 
 /// Anybody can have all capabilities in a user namespace. They count only for files whose owner is
 /// mapped into it (`user_namespaces(7)`).
-fn is_mapped(uid_map: &str, uid: u32) -> bool {
+pub(crate) fn is_mapped(uid_map: &str, uid: u32) -> bool {
     uid_map.lines().any(|line| {
         let numbers: Vec<u32> = line.split_whitespace().map_while(|word| word.parse().ok()).collect();
         matches!(numbers[..], [_, first, count] if uid.checked_sub(first).is_some_and(|above| above < count))

@@ -116,12 +116,12 @@ impl Subject {
 }
 
 impl Requests {
-    pub(crate) fn new(runtime: Handle) -> Self {
+    pub(crate) fn new(runtime: Handle, recent: Arc<Recent>) -> Self {
         Self {
             runtime,
             slots: Arc::new(Semaphore::new(REQUESTS_IN_PROGRESS)),
             waiters: Arc::new(Semaphore::new(LOCKS_IN_PROGRESS)),
-            recent: Arc::default(),
+            recent,
         }
     }
 
@@ -129,25 +129,13 @@ impl Requests {
         &self.recent
     }
 
-    /// Runs `work` and passes its result to `answer`, exactly once.
+    /// Runs `work` and passes its result to `answer`, exactly once. If the caller is killed before the
+    /// work ends, the result is dropped.
     pub(crate) fn serve<T, W, A>(&self, subject: Subject, work: W, answer: A)
     where
         T: Send + 'static,
         W: Future<Output = Result<T>> + Send + 'static,
         A: FnOnce(std::result::Result<T, Errno>) + Send + 'static,
-    {
-        self.serve_with_undo(subject, work, answer, |_| std::future::ready(()));
-    }
-
-    /// Like [`Requests::serve`], for work that leaves something behind, such as an open handle. If
-    /// the caller is killed before the work ends, `undo` removes it.
-    pub(crate) fn serve_with_undo<T, W, A, U, F>(&self, subject: Subject, work: W, answer: A, undo: U)
-    where
-        T: Send + 'static,
-        W: Future<Output = Result<T>> + Send + 'static,
-        A: FnOnce(std::result::Result<T, Errno>) + Send + 'static,
-        U: FnOnce(T) -> F + Send + 'static,
-        F: Future<Output = ()> + Send,
     {
         // Every future that wraps this one would otherwise copy its kilobytes.
         let work = Box::pin(work);
@@ -191,9 +179,7 @@ impl Requests {
                     answer(Err(Errno::EINTR));
                     // The work still runs to its end, which is bounded, so that the client's state
                     // stays consistent.
-                    if let Ok(late) = work.await {
-                        undo(late).await;
-                    }
+                    drop(work.await);
                 }
             }
         });

@@ -159,6 +159,11 @@ impl FileCore {
             earlier.unsynced.gap(chain, number);
         }
         self.unsynced = std::mem::take(&mut earlier.unsynced);
+        // The kernel's pages outlive the session.
+        self.watch.give();
+        self.watch.note_age(0);
+        self.watch.length_as_of = 0;
+        self.watch.is_mappable = earlier.watch.is_mappable;
         // Handles of the earlier session report the error too.
         if let Some(error) = earlier.errors.unreported() {
             self.lose(error);

@@ -38,6 +38,11 @@ impl LateErrors {
         self.count
     }
 
+    /// Whether an error has not been reported to this handle.
+    pub const fn has_news(&self, seen: Seen) -> bool {
+        seen.0 < self.count
+    }
+
     /// The state of a new handle.
     pub fn sample(&self) -> Seen {
         Seen(self.reported)

@@ -54,47 +54,6 @@ pub struct KernelPages {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
 
-/// What is done to keep the kernel's pages of a file up to date.
-#[derive(Debug, Default)]
-pub struct Watch {
-    /// When the group last sent the file's attributes, on the mount's clock.
-    pub looked_ms: u64,
-    /// Whether the kernel may have cached pages of the file.
-    pub has_pages: bool,
-    /// A task checks the file from time to time.
-    pub is_running: bool,
-    pub drops: Drops,
-}
-
-/// The calls that have the kernel drop the pages of a file, one at a time.
-#[derive(Debug, Default)]
-pub struct Drops {
-    is_wanted: bool,
-    is_running: bool,
-    count: u64,
-}
-
-impl Drops {
-    /// Changes whenever the kernel drops pages. `None`: it is dropping them.
-    pub fn last(&self) -> Option<u64> {
-        (!self.is_running).then_some(self.count)
-    }
-
-    /// The pages are outdated. Returns whether the caller has to start dropping them.
-    pub const fn want(&mut self) -> bool {
-        let is_under_way = self.is_wanted || self.is_running;
-        self.is_wanted = true;
-        !is_under_way
-    }
-
-    /// Whether the kernel has to drop the pages now. Must be called again until it returns `false`.
-    pub fn start(&mut self) -> bool {
-        self.is_running = std::mem::take(&mut self.is_wanted);
-        self.count += u64::from(self.is_running);
-        self.is_running
-    }
-}
-
 impl Default for KernelPages {
     fn default() -> Self {
         Self {
@@ -225,6 +184,30 @@ impl KernelPages {
         }
     }
 
+    /// The kernel makes these bytes zeros, after a truncation or a punched hole. Stores to the
+    /// file's other pages must still be told from what other mounts have written there.
+    pub fn zeroed(&self, inode: InodeId, range: Range<u64>) {
+        const PAGE: u64 = PAGE_SIZE_BYTES as u64;
+        let numbers = range.start / PAGE..range.end.div_ceil(PAGE);
+        let zero = |number: u64, page: &mut Page| {
+            let within = |at: u64| at.saturating_sub(number * PAGE).min(page.content.len() as u64) as usize;
+            let part = within(range.start)..within(range.end);
+            page.content[part].fill(0);
+        };
+        let mut pages = self.pages.lock();
+        if numbers.end.saturating_sub(numbers.start) > pages.len() as u64 {
+            let in_range = pages
+                .iter_mut()
+                .filter(|((of, number), _)| *of == inode && numbers.contains(number));
+            return in_range.for_each(|(&(_, number), page)| zero(number, page));
+        }
+        for number in numbers {
+            if let Some(page) = pages.peek_mut(&(inode, number)) {
+                zero(number, page);
+            }
+        }
+    }
+
     /// Forgets the pages of this file, because the kernel changes them in a way that is not tracked
     /// here. `length_bytes` is the greatest length that the file had.
     pub fn forget(&self, inode: InodeId, length_bytes: u64) {
@@ -338,6 +321,17 @@ mod tests {
         pages.read(FILE, 0, &page(&[]), (START, pages.ticket()));
         let now = History { others: 1, lost: 1 };
         assert_eq!(pages.written_back(FILE, 0, &page(&[]), (now, Current)), [0..4096]);
+    }
+
+    #[test]
+    fn a_hole_leaves_the_rest_of_its_page_known() {
+        for end in [20, u64::MAX] {
+            let pages = KernelPages::default();
+            pages.read(FILE, 0, &page(&[(1, 1), (10, 2)]), (START, pages.ticket()));
+            pages.zeroed(FILE, 10..end);
+            let stored = page(&[(1, 1), (5, 5)]);
+            assert_eq!(pages.written_back(FILE, 0, &stored, (LATER, Current)), [5..6]);
+        }
     }
 
     #[test]

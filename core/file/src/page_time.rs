@@ -5,10 +5,7 @@
 //! the pages are valid, so the answer is the mtime that the kernel has already. After a change by
 //! others, it is one that no file ever had.
 //!
-//! That is not enough for two readers at once: the kernel ignores an answer if it has taken in
-//! another one since it asked, and its reader goes on. So the mount also has the pages dropped
-//! before it answers. That makes the kernel ignore the answer too, and is therefore not done while
-//! the answer may bring a new length.
+//! So read(2) sees a change even if this mount has missed its callback.
 
 use dfs_common::Timestamp;
 
@@ -25,10 +22,6 @@ pub struct PageTime {
     answers: i64,
     /// Until then, other readers may still be dropping the pages.
     dropping_until_ms: u64,
-    /// How many changes by others there were when the pages were dropped last.
-    dropped: u64,
-    /// The length in the last answer, and until when the kernel may not have it.
-    length: Option<(u64, u64)>,
 }
 
 /// When this mount last wrote to the file.
@@ -41,9 +34,6 @@ pub enum Writes {
 
 /// Time for a kernel to drop the pages of a file after an answer.
 const DROPPING_MS: u64 = 50;
-
-/// Time in which a process usually takes in a new length, and drops the page with the old end.
-const TAKING_IN_MS: u64 = 2;
 
 impl PageTime {
     /// A program is shown this mtime, and the kernel remembers it. `foreign` is the number of
@@ -63,33 +53,6 @@ impl PageTime {
     /// A write gets a new mtime. Returns whether a program has seen the last one.
     pub const fn write(&mut self) -> bool {
         std::mem::replace(&mut self.is_seen, false)
-    }
-
-    /// Whether the mount has to drop the pages before the kernel may rely on an answer with this
-    /// length.
-    pub fn needs_drop(&mut self, now_ms: u64, length_bytes: u64, foreign: u64) -> bool {
-        self.length = self.length.filter(|(known, _)| *known == length_bytes);
-        let (_, new_until_ms) = self.length.get_or_insert((length_bytes, now_ms + DROPPING_MS));
-        if now_ms < *new_until_ms {
-            self.dropped(foreign);
-        }
-        !self.has_dropped(foreign)
-    }
-
-    /// How long another reader's answer has to wait. The kernel sets a new length before it drops
-    /// its pages, and a reader in between gets the zeros that follow the old end.
-    pub fn pause_ms(&self, now_ms: u64) -> u64 {
-        let taken_in = |(_, new_until_ms)| new_until_ms - DROPPING_MS + TAKING_IN_MS;
-        self.length.map_or(0, taken_in).saturating_sub(now_ms)
-    }
-
-    /// The kernel has no pages from before this many changes by others.
-    pub fn dropped(&mut self, foreign: u64) {
-        self.dropped = self.dropped.max(foreign);
-    }
-
-    pub const fn has_dropped(&self, foreign: u64) -> bool {
-        self.dropped >= foreign
     }
 
     /// The answer to the kernel. `None`: the true mtime, which it may also show to programs.
@@ -120,28 +83,6 @@ mod tests {
 
     const fn at(nanos: i64) -> Timestamp {
         Timestamp::from_nanos(nanos)
-    }
-
-    #[test]
-    fn the_mount_drops_the_pages_unless_the_length_is_new() {
-        let mut pages = PageTime::default();
-        assert!(!pages.needs_drop(0, 10, 1), "the kernel may not have this length");
-        assert!(!pages.needs_drop(DROPPING_MS, 10, 1));
-        assert!(pages.needs_drop(DROPPING_MS, 10, 2) && pages.needs_drop(DROPPING_MS, 10, 2));
-        pages.dropped(2);
-        assert!(!pages.needs_drop(DROPPING_MS, 10, 2));
-        assert!(!pages.needs_drop(DROPPING_MS, 11, 3));
-        assert!(pages.needs_drop(2 * DROPPING_MS, 11, 4));
-    }
-
-    #[test]
-    fn a_second_reader_waits_while_the_first_takes_in_a_new_length() {
-        let mut pages = PageTime::default();
-        assert_eq!(pages.pause_ms(100), 0);
-        pages.needs_drop(100, 10, 1);
-        assert_eq!(pages.pause_ms(100), TAKING_IN_MS);
-        pages.needs_drop(110, 10, 1);
-        assert_eq!(pages.pause_ms(110), 0, "the length is the same");
     }
 
     #[test]

@@ -16,10 +16,12 @@ use super::dirty::DirtyBuffer;
 use super::draws::Draws;
 use super::errseq::LateErrors;
 use super::kept::Kept;
-use super::kernel_pages::{History, Watch};
+use super::kernel_pages::History;
 use super::page_time::{PageTime, Writes};
 use super::pending::{GrowingFile, PendingCommit};
+use super::readers::Readers;
 use super::unsynced::Unsynced;
+use super::watch::Watch;
 use super::write_state::{WriteState, changes_by_others};
 
 /// See [`FileCore::note_write`]. Equals the tick of a kernel with 100 ticks a second.
@@ -71,6 +73,7 @@ pub struct FileCore {
     pub own_change: Option<u64>,
     pub opens: u32,
     pub watch: Watch,
+    pub readers: Readers,
     /// Raised by every local write and truncation, and by every foreign change. Older read-ahead is
     /// then invalid.
     pub generation: u64,
@@ -112,6 +115,7 @@ impl FileCore {
             own_change,
             opens: 0,
             watch: Watch::default(),
+            readers: Readers::default(),
             generation: 0,
             rewrites: 0,
             foreign: 0,

@@ -88,6 +88,8 @@ pub struct NamespaceCache {
     run: LeaseRun,
     /// Number of the last recall that was carried out in this run.
     recalls: u64,
+    /// The same without callbacks, which outdate no answer.
+    outdating: u64,
     known: LruCache<InodeId, Known>,
     names: LruCache<(InodeId, ValidName), Name>,
     listings: Listings,
@@ -101,6 +103,7 @@ impl Default for NamespaceCache {
         Self {
             run: LeaseRun::default(),
             recalls: 0,
+            outdating: 0,
             known: LruCache::new(INODES),
             names: LruCache::new(NAMES),
             listings: Listings::default(),
@@ -143,6 +146,11 @@ impl NamespaceCache {
             }
         };
         self.recalls = recalls.number;
+        let is_only_callbacks =
+            !recalls.callbacks.is_empty() && recalls.inodes.is_empty() && recalls.write_leases.is_empty();
+        if heard == RunHeard::Next || !is_only_callbacks {
+            self.outdating = recalls.number;
+        }
         heard
     }
 
@@ -150,6 +158,7 @@ impl NamespaceCache {
     pub fn clear(&mut self) {
         self.run = LeaseRun::default();
         self.recalls = 0;
+        self.outdating = 0;
         self.known.clear();
         self.names.clear();
         self.listings.clear();
@@ -162,7 +171,7 @@ impl NamespaceCache {
     }
 
     fn allows(&self, grant: &Grant) -> bool {
-        grant.run == self.run && (grant.recalls >= self.recalls || planted::is(Bug::CrossedAnswerCached))
+        grant.run == self.run && (grant.recalls >= self.outdating || planted::is(Bug::CrossedAnswerCached))
     }
 
     /// Caches answers to questions. `is_held`: inodes that this mount changes by itself, without

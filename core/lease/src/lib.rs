@@ -41,5 +41,5 @@ pub use cache::{Asked, Changed, NamespaceCache, RunHeard};
 pub use grant::{KEPT, ToWrite};
 pub use listings::Page;
 pub use shown::{Outdated, Shown};
-pub use table::{Access, Claim, LeaseTable, ReadMark, Wait};
+pub use table::{Access, Call, CallState, Claim, LeaseTable, ReadMark, Wait};
 pub use writes::WriteLeases;

@@ -213,6 +213,7 @@ mod tests {
                 inodes: vec![DIRECTORY],
                 number: 0,
                 write_leases: Vec::new(),
+                callbacks: Vec::new(),
                 kept: false,
                 alone: false,
             });

@@ -6,6 +6,8 @@
 //! granted a lease on these inodes. Reads of files that other sessions write to take the same
 //! steps, and so do requests for write leases (see `write`).
 
+mod callbacks;
+mod holder;
 mod leased;
 mod users;
 mod write;
@@ -14,21 +16,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroUsize;
 
 use dfs_common::planted::{self, Bug};
+use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{
-    Grant, GrantNumber, GrantOrder, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteRecall,
+    Grant, GrantNumber, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteRecall,
 };
 use dfs_common::wire::meta::SESSION_LEASE_MS;
-use dfs_common::{InodeId, SessionId};
+use dfs_common::{InodeId, SessionId, VolumeId};
 use lru::LruCache;
 
 use crate::grant::KEPT;
 use crate::recent::{Mark, RecentChanges};
+pub use callbacks::{Call, CallState};
+use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
 use leased::{Lease, Leased, Recalled, Writer};
-
-/// Bound on the leases of one session, and on recalls that it has not confirmed. Beyond it, the
-/// session has to start a new run, which drops them all. A mount caches half as many inodes, and
-/// does not report which it has dropped.
-const SESSION_LEASES_MAX: usize = 1 << 17;
 
 /// Maximum number of inodes in the table, at some 110 bytes each. When it is full, the session with
 /// the most leases has to start a new run.
@@ -68,78 +68,6 @@ const SHARED_MAX: NonZeroUsize = NonZeroUsize::new(1 << 12).unwrap();
 /// Maximum number of inodes that are not leased because of [`COOLING_MS`]. With more, the oldest
 /// are leased again early.
 const COOLING_MAX: usize = 4_096;
-
-/// One session in this term.
-#[derive(Debug)]
-struct Holder {
-    run: u64,
-    /// The session uses this run: it has dropped everything from before.
-    joined: bool,
-    /// It has too many leases and is to start the next run.
-    is_full: bool,
-    answered_ms: u64,
-    leases: usize,
-    /// Number of the last recall for it.
-    recalls: u64,
-    /// Recalls that it has not confirmed, in the order of their numbers.
-    open: VecDeque<Recall>,
-    /// Whether it kept the write leases of the run before.
-    kept: bool,
-    /// The last write lease that it had got when it asked to keep them.
-    last_grant: GrantOrder,
-    /// The last run that ended because the session was silent, and until when it may still have
-    /// writes on their way.
-    silent: Option<(u64, u64)>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Recall {
-    number: u64,
-    inode: InodeId,
-    /// It is about a write lease. A session that confirms it promises to return the lease.
-    write: Option<WriteRecall>,
-    /// When it was sent first.
-    sent_ms: Option<u64>,
-}
-
-impl Holder {
-    const fn wanted_run(&self) -> u64 {
-        self.run + self.is_full as u64
-    }
-
-    /// When its leases are over, unless it is answered again.
-    fn over_ms(&self) -> u64 {
-        match () {
-            () if planted::is(Bug::SilenceTooShort) => self.answered_ms + LEASE_MS / 3,
-            () if planted::is(Bug::SilenceEndless) => self.answered_ms + SESSION_LEASE_MS,
-            () => self.answered_ms + LEASE_OVER_MS,
-        }
-    }
-
-    /// Begins the next run: none of its leases counts any more.
-    fn reset(&mut self) {
-        self.run += 1;
-        self.joined = false;
-        self.is_full = false;
-        self.leases = 0;
-        self.open.clear();
-        self.kept = false;
-    }
-
-    fn recall(&mut self, inode: InodeId, write: Option<WriteRecall>) -> u64 {
-        self.recalls += 1;
-        self.open.push_back(Recall {
-            number: self.recalls,
-            inode,
-            write,
-            sent_ms: None,
-        });
-        // An inode can be leased and recalled again and again, so the number of leases does not
-        // bound the recalls.
-        self.is_full |= self.open.len() >= SESSION_LEASES_MAX;
-        self.recalls
-    }
-}
 
 /// What a session is about to do with some inodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -235,6 +163,8 @@ pub struct LeaseTable {
     fenced: BTreeSet<InodeId>,
     /// The last grant of write leases.
     last_grant: GrantNumber,
+    /// The volumes of the files that each session was told about.
+    volumes: BTreeMap<SessionId, BTreeSet<VolumeId>>,
 }
 
 impl LeaseTable {
@@ -259,6 +189,7 @@ impl LeaseTable {
             unkept: BTreeSet::new(),
             fenced: BTreeSet::new(),
             last_grant: KEPT,
+            volumes: BTreeMap::new(),
         }
     }
 
@@ -282,18 +213,8 @@ impl LeaseTable {
 
     /// Processes the recalls that a session confirms. `false`: it has to start another run first.
     pub fn hear(&mut self, question: &RecallQuestion) -> bool {
-        let holder = self.sessions.entry(question.session).or_insert_with(|| Holder {
-            run: first_run(question.session),
-            joined: false,
-            is_full: false,
-            answered_ms: 0,
-            leases: 0,
-            recalls: 0,
-            open: VecDeque::new(),
-            kept: false,
-            last_grant: GrantOrder::default(),
-            silent: None,
-        });
+        let session = question.session;
+        let holder = self.sessions.entry(session).or_insert_with(|| Holder::new(session));
         if question.run.term != self.term || question.run.number != holder.wanted_run() {
             return false;
         }
@@ -313,12 +234,12 @@ impl LeaseTable {
             return true;
         }
         while let Some(&Recall {
-            number, inode, write, ..
+            number, inode, kind, ..
         }) = holder.open.front()
             && number <= question.done
         {
             holder.open.pop_front();
-            if write.is_some() {
+            if kind != RecallKind::Cache {
                 continue;
             }
             self.forgotten += 1;
@@ -357,8 +278,7 @@ impl LeaseTable {
     /// The answer to a request for recalls. It renews the session's leases.
     pub fn answer(&mut self, now_ms: u64, session: SessionId) -> Recalls {
         let term = self.term;
-        let others = self.unheard.iter().chain(self.sessions.keys());
-        let alone = others.copied().all(|other| other == session);
+        let alone = self.is_alone(session);
         let Some(holder) = self.sessions.get_mut(&session) else {
             return Recalls {
                 run: LeaseRun {
@@ -368,6 +288,7 @@ impl LeaseTable {
                 inodes: Vec::new(),
                 number: 0,
                 write_leases: Vec::new(),
+                callbacks: Vec::new(),
                 kept: false,
                 alone,
             };
@@ -385,16 +306,26 @@ impl LeaseTable {
             recall.sent_ms = recall.sent_ms.or(Some(now_ms));
         }
         let sent = || holder.open.iter().take(RECALLS_TOGETHER);
-        let cached = sent().filter(|recall| recall.write.is_none());
-        let written = sent().filter_map(|recall| recall.write);
+        let (mut inodes, mut write_leases, mut callbacks) = (Vec::new(), Vec::new(), Vec::new());
+        for &Recall {
+            number, inode, kind, ..
+        } in sent()
+        {
+            match kind {
+                RecallKind::Cache => inodes.push(inode),
+                RecallKind::Write(recall) => write_leases.push(recall),
+                RecallKind::Callback(kind) => callbacks.push(Callback { number, inode, kind }),
+            }
+        }
         Recalls {
             run: LeaseRun {
                 term,
                 number: holder.wanted_run(),
             },
-            inodes: cached.map(|recall| recall.inode).collect(),
+            inodes,
             number: sent().next_back().map_or(holder.recalls, |recall| recall.number),
-            write_leases: written.collect(),
+            write_leases,
+            callbacks,
             kept: holder.kept,
             alone,
         }
@@ -526,7 +457,7 @@ impl LeaseTable {
         for lease in others.filter(|_| access != Access::Read) {
             any = true;
             if let Some(holder) = self.sessions.get_mut(&lease.session) {
-                lease.recalled = lease.recalled.or_else(|| Some(holder.recall(inode, None)));
+                lease.recalled = lease.recalled.or_else(|| Some(holder.recall(inode, RecallKind::Cache)));
             }
         }
         if any {
@@ -544,7 +475,7 @@ impl LeaseTable {
                     grant: writer.grant,
                     to_write: access == Access::Write,
                 };
-                holder.recall(inode, Some(recall));
+                holder.recall(inode, RecallKind::Write(recall));
             }
         }
         any
@@ -602,14 +533,19 @@ impl LeaseTable {
                 }
             }
         }
-        for session in &wait.silent {
-            if let Some(holder) = self.sessions.get_mut(session) {
-                holder.silent = Some((holder.run, now_ms + SESSION_LEASE_MS + ON_THEIR_WAY_MS));
-                holder.reset();
-                self.forgotten += 1;
-            }
+        for &session in &wait.silent {
+            self.expire(now_ms, session);
         }
         wait
+    }
+
+    /// Ends the run of a session whose leases are over, so that it learns what it has missed.
+    fn expire(&mut self, now_ms: u64, session: SessionId) {
+        if let Some(holder) = self.sessions.get_mut(&session) {
+            holder.silent = Some((holder.run, now_ms + SESSION_LEASE_MS + ON_THEIR_WAY_MS));
+            holder.reset();
+            self.forgotten += 1;
+        }
     }
 
     /// The access has taken place, or was given up. Returns the moment for the grant with its
@@ -658,15 +594,10 @@ impl LeaseTable {
     pub fn ended(&mut self, now_ms: u64, session: SessionId) {
         self.leave_unfenced(now_ms, session);
         self.sessions.remove(&session);
+        self.volumes.remove(&session);
         self.unheard.remove(&session);
         self.forgotten += 1;
     }
-}
-
-/// The runs of each session have numbers of their own, so that a mount cannot take an answer to its
-/// last session for one to its present session.
-const fn first_run(session: SessionId) -> u64 {
-    (session.0 << 32) + 1
 }
 
 impl Leased {

@@ -6,7 +6,7 @@ use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::keys::{KeyEvent, KeyReplacement};
 use dfs_common::wire::members::MemberKey;
-use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, NodeAction, Reservation};
+use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, HeldChange, NodeAction, Reservation};
 use dfs_common::wire::namespace::{Attributes, NamespaceChange};
 use dfs_common::{
     ChunkId, Error, ErrorCode, HealthCode, Hold, HoldEpoch, InodeId, KekVersion, Level, MetaId, MetaPlace, NodeName,
@@ -34,9 +34,10 @@ pub enum CommandKind {
     EndSessions {
         sessions: Vec<SessionId>,
     },
-    /// A change of the namespace. Its answer is remembered under (session, sequence).
+    /// Only in logs up to format 15: like `CheckedChange`, but it leaves to the caller's kernel what
+    /// depends on where a name leads, and on the caller's supplementary groups.
     Change(ChangeRequest),
-    /// Several changes of one session, in order.
+    /// Only in logs up to format 15: like `HeldChanges`, without premises.
     Changes(Vec<ChangeRequest>),
     /// Reserves inode numbers for a session. The last reservation that it knows ends at `known`.
     Reserve {
@@ -168,6 +169,10 @@ pub enum CommandKind {
     AllowOwner(AllowanceRequest),
     /// Files that were opened for reading, and the number of opens that are not listed.
     Opened(Vec<Open>),
+    /// Changes that one session has made under holds, in order.
+    HeldChanges(Vec<HeldChange>),
+    /// A change of the namespace. Its answer is remembered under (session, sequence).
+    CheckedChange(ChangeRequest),
 }
 
 /// Somebody has read a file, or has got the means to, for the audit trail.

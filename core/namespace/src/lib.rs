@@ -25,6 +25,7 @@ mod acl;
 mod audit;
 mod change;
 pub mod command;
+mod conditions;
 mod conflicts;
 mod context;
 mod data_ids;

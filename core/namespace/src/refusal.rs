@@ -37,6 +37,10 @@ pub(crate) enum Refusal {
     SetIdOfOther(InodeId),
     #[error("only root may restore from the trash")]
     OnlyRootRestores,
+    #[error("inode {0} is in a sticky directory, so only its owner may remove or rename it")]
+    Sticky(InodeId),
+    #[error("only those who may write to directory {0} may move it")]
+    MoveOfOther(InodeId),
 
     // A limit is reached.
     #[error("directory {0} has {max} directories in it, the limit", max = LINK_MAX - 2)]
@@ -100,12 +104,13 @@ impl Reason for Refusal {
             | Self::PolicyOfOther(_)
             | Self::PrivilegesOfOther(_)
             | Self::SetIdOfOther(_)
+            | Self::Sticky(_)
             | Self::OnlyRootRestores => ErrorCode::NotPermitted,
             Self::FullDirectory(_) | Self::TooManyNames(_) => ErrorCode::TooManyLinks,
             Self::SameHash(_) | Self::NoStorage | Self::AttributesTooLong { .. } => ErrorCode::NoSpace,
             Self::TooFarApart { .. } => ErrorCode::TooDeep,
             Self::TooLong { .. } => ErrorCode::FileTooBig,
-            Self::DefaultOfFile => ErrorCode::AccessDenied,
+            Self::DefaultOfFile | Self::MoveOfOther(_) => ErrorCode::AccessDenied,
             Self::OtherAttribute | Self::NotFromRows => ErrorCode::NotSupported,
             Self::StaleCut { .. } => ErrorCode::StaleCut,
             Self::KeyOfOtherVolume(_) | Self::DataInUse(_) => ErrorCode::KeyMisbound,

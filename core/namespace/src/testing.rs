@@ -193,7 +193,7 @@ impl<S: Store> Bench<S> {
 
     pub fn change(&mut self, op: NamespaceOp) -> Result<NamespaceChange, ErrorCode> {
         let request = self.request(op);
-        match self.submit(CommandKind::Change(request)) {
+        match self.submit(CommandKind::CheckedChange(request)) {
             Outcome::Change(answer) => answer.map_err(|error| error.code),
             other => panic!("{other:?}"),
         }

@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 use super::opening::start_opening;
 use super::{Client, detached};
-use crate::meta::{KernelCache, Showing, mismatch};
+use crate::kernel::KernelCache;
+use crate::meta::{Showing, mismatch};
 use crate::options::OpenMode;
 
 /// Up to this many dirty bytes are sent before a change of attributes: one request to a chain.
@@ -19,8 +20,15 @@ const DRAINED_BYTES: usize = 1 << 20;
 
 impl Client {
     pub async fn attributes(&self, inode: InodeId) -> Result<Attributes> {
-        let attributes = self.mount().fetch_attributes(inode, self.mount().deadline()).await?;
-        Ok(self.mount().view(attributes))
+        let mount = self.mount();
+        let look = mount
+            .open_file(inode)
+            .map(|file| (file.inner.lock().watch.begin_look(), Arc::clone(&file)));
+        let attributes = mount.view(mount.fetch_attributes(inode, mount.deadline()).await?);
+        if let Some((look, file)) = look {
+            file.inner.lock().watch.end_look(look, mount.now_ms());
+        }
+        Ok(attributes)
     }
 
     /// Attributes of an inode, if this mount knows them to be current without asking anybody.
@@ -134,7 +142,7 @@ impl Client {
     ) -> Result<Attributes> {
         let mount = Arc::clone(self.mount());
         if let Some(handle) = handle {
-            let handle = mount.handle(handle)?;
+            let handle = self.handle(handle).await?;
             if handle.file.inode == inode {
                 let file = Arc::clone(&handle.file);
                 return detached(async move { mount.set_length(&file, caller, length, deadline).await }).await;

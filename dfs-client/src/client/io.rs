@@ -34,16 +34,27 @@ impl Client {
     /// # }
     /// ```
     pub async fn read(&self, handle: FileHandleId, offset: u64, size: u32) -> Result<Bytes> {
-        let handle = self.mount().leased_handle(handle).await?;
-        self.mount().read(&handle, offset, size, self.mount().deadline()).await
+        let mount = self.mount();
+        loop {
+            let open = self.handle(handle).await?;
+            match mount.read(&open, offset, size, mount.deadline()).await {
+                Err(_) if self.has_slept(&open) => {}
+                outcome => return outcome,
+            }
+        }
     }
 
     /// Like [`Client::read`], for pages that the kernel is going to cache. If another mount changes
     /// them, the kernel is told to drop them.
     pub async fn read_pages(&self, handle: FileHandleId, offset: u64, size: u32) -> Result<Bytes> {
-        let handle = self.mount().leased_handle(handle).await?;
-        let deadline = self.mount().deadline();
-        self.mount().read_pages(&handle, offset, size, deadline).await
+        let mount = self.mount();
+        loop {
+            let open = self.handle(handle).await?;
+            match mount.read_pages(&open, offset, size, mount.deadline()).await {
+                Err(_) if self.has_slept(&open) => {}
+                outcome => return outcome,
+            }
+        }
     }
 
     /// Writes all of `data`. An appending handle writes at the end of the file, whatever `offset`
@@ -64,7 +75,7 @@ impl Client {
     }
 
     async fn write_from(&self, handle: FileHandleId, bytes: (u64, &Bytes), origin: Origin) -> Result<u32> {
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let deadline = self.mount().deadline();
         self.mount().write(&handle, bytes, origin, deadline).await
     }
@@ -88,7 +99,7 @@ impl Client {
     /// The first offset at or after `offset` that has data, or lies in a hole (the end of the file
     /// counts as one). `None` if there is none, or if the file ends before `offset`.
     pub async fn seek(&self, handle: FileHandleId, offset: u64, what: Seek) -> Result<Option<u64>> {
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let deadline = self.mount().deadline();
         self.mount().seek(&handle.file, offset, what, deadline).await
     }
@@ -105,7 +116,7 @@ impl Client {
         (offset, bytes): (u64, u64),
         how: Allocation,
     ) -> Result<()> {
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
         let free_bytes = self.stat_fs(file.inode).await?.free_bytes;
@@ -134,7 +145,7 @@ impl Client {
     /// # Errors
     /// As for [`Client::fsync`]. A part of the range may be zeros already.
     pub async fn punch(&self, caller: Caller, handle: FileHandleId, (offset, bytes): (u64, u64)) -> Result<()> {
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
         let range = offset..offset.saturating_add(bytes);

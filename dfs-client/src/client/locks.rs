@@ -24,7 +24,7 @@ impl Client {
         stop: &CancellationToken,
     ) -> Result<()> {
         let id = handle;
-        let handle = self.mount().leased_handle(id).await?;
+        let handle = self.handle(id).await?;
         let owner = lock_owner(&handle, family, number);
         let wanted = FileLock {
             owner,
@@ -56,7 +56,7 @@ impl Client {
         (family, number): (LockFamily, u64),
         range: LockRange,
     ) -> Result<()> {
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let families: &[LockFamily] = match family {
             // The family may be known for this request and have been unknown for the one that took
             // the lock, or the other way round.
@@ -67,6 +67,9 @@ impl Client {
         for &family in families {
             let owner = lock_owner(&handle, family, number);
             outcome = outcome.and(self.mount().unlock(&handle.file, owner, range).await);
+            if outcome.is_ok() && !self.mount().locks.is_holding(handle.file.inode, &owner) {
+                handle.file.lockers.let_go(owner);
+            }
         }
         outcome
     }
@@ -78,7 +81,7 @@ impl Client {
         number: u64,
         (range, kind): (LockRange, LockKind),
     ) -> Result<Option<FileLock>> {
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let wanted = FileLock {
             owner: lock_owner(&handle, LockFamily::Record, number),
             range,
@@ -107,6 +110,12 @@ impl Client {
     pub async fn unlock_closed(&self, handle: FileHandleId, number: u64) -> Result<()> {
         self.unlock(handle, (LockFamily::Record, number), LockRange::WHOLE)
             .await
+    }
+
+    /// Whether a lock that [`Client::test_lock`] has returned belongs to another mount.
+    #[must_use]
+    pub fn is_foreign(&self, lock: &FileLock) -> bool {
+        lock.owner.session != self.mount().session.id()
     }
 
     /// Whether processes of this mount have locked the file lately.

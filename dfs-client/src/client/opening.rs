@@ -35,6 +35,13 @@ pub(super) struct Opening {
     armed: bool,
 }
 
+impl Opening {
+    /// A handle has the file open from now on.
+    pub(super) fn keep(mut self) {
+        self.armed = false;
+    }
+}
+
 impl Drop for Opening {
     fn drop(&mut self) {
         if !self.armed {
@@ -53,7 +60,7 @@ impl Client {
     pub async fn open(&self, inode: InodeId, mode: OpenMode) -> Result<(Attributes, FileHandleId, bool)> {
         let mount = self.mount();
         let deadline = mount.deadline();
-        let (mut opening, mut attributes, mut keep) = start_opening(mount, (inode, mode), deadline).await?;
+        let (opening, mut attributes, mut keep) = start_opening(mount, (inode, mode), deadline).await?;
         let Some(file) = opening.file.clone() else {
             return Err(mismatch());
         };
@@ -74,9 +81,7 @@ impl Client {
         } else {
             None
         };
-        opening.armed = false;
-        let foreign = file.inner.lock().foreign;
-        mount.watch_pages(&file, foreign);
+        opening.keep();
         let voids = (!keep).then_some(attributes.change);
         let handle = mount.add_handle(file, mode, voids);
         if let Some(program) = program {
@@ -156,7 +161,7 @@ impl Client {
     /// Adds a handle for an inode that is already registered as open.
     async fn open_created(&self, attributes: Attributes, made: Made) -> Result<(Attributes, FileHandleId)> {
         let mount = self.mount();
-        let mut opening = Opening {
+        let opening = Opening {
             mount: Arc::clone(mount),
             inode: attributes.inode,
             file: None,
@@ -169,7 +174,7 @@ impl Client {
         } else {
             commit_length(mount, &file, mount.deadline()).await;
         }
-        opening.armed = false;
+        opening.keep();
         let view = file.inner.lock().view(&attributes);
         let both = OpenMode {
             read: true,

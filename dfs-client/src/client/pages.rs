@@ -1,10 +1,12 @@
-//! Answers the kernel when it checks its pages of a file (see `data::page_time`).
+//! Keeps the kernel's pages and length of open files current (see `data::mappings`).
 
 use std::time::Duration;
 
+use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, FileKind};
 
 use super::Client;
+use crate::mount::Mount;
 
 /// This long after the last write, the kernel gets the true mtime, which it may keep for a moment.
 /// Until then it asks before each read.
@@ -28,25 +30,38 @@ impl Client {
     #[must_use]
     pub fn has_outdated_pages(&self, attributes: &Attributes) -> bool {
         let is_file = attributes.kind == FileKind::Regular;
-        let Some(file) = is_file.then(|| self.mount().open_file(attributes.inode)).flatten() else {
-            return false;
-        };
-        let (now_ms, mut inner) = (self.mount().now_ms(), file.inner.lock());
-        let foreign = inner.foreign;
-        inner.page_time.needs_drop(now_ms, attributes.length_bytes, foreign)
+        let file = is_file.then(|| self.mount().open_file(attributes.inode)).flatten();
+        file.is_some_and(|file| Mount::has_outdated_pages(&file))
     }
 
     /// Waits until a reader that gets these attributes can rely on the kernel's pages.
     pub async fn drop_outdated_pages(&self, attributes: &Attributes) {
-        let Some(file) = self.mount().open_file(attributes.inode) else {
-            return;
-        };
-        let pause_ms = file.inner.lock().page_time.pause_ms(self.mount().now_ms());
-        if pause_ms > 0 {
-            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        let file = self.mount().open_file(attributes.inode);
+        if let Some(file) = file.filter(|file| Mount::has_outdated_pages(file)) {
+            self.mount().refresh_kernel(&file, Some(attributes.length_bytes)).await;
         }
-        if self.has_outdated_pages(attributes) {
-            self.mount().drop_outdated_pages(&file).await;
+    }
+
+    /// To be called before the kernel is told that a file is open. From then on, other mounts call
+    /// this one back when they change it. `known` are the [`Client::known_attributes`] from before
+    /// the open: without them, the kernel may have an older length.
+    pub async fn watch(&self, inode: InodeId, known: Option<&Attributes>) {
+        let mount = self.mount();
+        let Some(file) = mount.open_file(inode) else { return };
+        if mount.hears_of_changes(&file) {
+            if known.is_some() || mount.session.is_alone() {
+                return;
+            }
+        } else {
+            mount.session.report_opens(&[inode]).await;
+        }
+        mount.show_present(&file).await;
+    }
+
+    /// The kernel may have an older length or older pages of this open file than a callback gave it.
+    pub async fn refresh_kernel(&self, inode: InodeId) {
+        if let Some(file) = self.mount().open_file(inode) {
+            self.mount().show_present(&file).await;
         }
     }
 

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use dfs_common::{FileHandleId, InodeId, Result};
+use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
 use parking_lot::Mutex;
 
 use super::{Client, OpenDirectory, detached};
+use crate::data::state::FileState;
 use crate::mount::{Handle, Mount, Reported};
 use crate::options::SyncScope;
 
@@ -16,14 +17,18 @@ impl Client {
     /// # Errors
     /// Also errors of earlier, late writes that this handle has not reported yet.
     pub async fn flush(&self, handle: FileHandleId) -> Result<()> {
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
-        let is_quiet = file.inner.lock().is_quiet();
-        let outcome = if is_quiet {
+        let outcome = if has_nothing_to_flush(&file) {
             Ok(())
         } else {
-            detached(async move { mount.flush(&file, mount.deadline()).await }).await
+            detached(async move {
+                let flushed = mount.flush(&file, mount.deadline()).await;
+                mount.publish(&file).await;
+                flushed
+            })
+            .await
         };
         late_error(self.mount(), &handle, &mut handle.closed.lock()).and(outcome)
     }
@@ -33,11 +38,14 @@ impl Client {
     pub fn flush_now(&self, handle: FileHandleId) -> Option<Result<()>> {
         let handle = match self.mount().handle(handle) {
             Ok(handle) => handle,
+            // It may be opened again.
+            Err(error) if error.code == ErrorCode::SessionExpired && self.mount().session.kernel().is_some() => {
+                return None;
+            }
             Err(error) => return Some(Err(error)),
         };
         self.mount().forget_foreseen();
-        let is_quiet = handle.file.inner.lock().is_quiet();
-        is_quiet.then(|| late_error(self.mount(), &handle, &mut handle.closed.lock()))
+        has_nothing_to_flush(&handle.file).then(|| late_error(self.mount(), &handle, &mut handle.closed.lock()))
     }
 
     /// What was written survives a power loss of every node, within the bounds of the file's level.
@@ -56,12 +64,17 @@ impl Client {
     /// As for [`Client::flush`].
     pub async fn fsync(&self, handle: FileHandleId, what: impl Into<SyncScope>) -> Result<()> {
         let what = what.into();
-        let handle = self.mount().leased_handle(handle).await?;
+        let handle = self.handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
         // A copy, so that every fsync that is in progress reports the error.
         let mut reported = *handle.synced.lock();
-        let outcome = detached(async move { mount.fsync(&file, what, mount.deadline()).await }).await;
+        let outcome = detached(async move {
+            let synced = mount.fsync(&file, what, mount.deadline()).await;
+            mount.publish(&file).await;
+            synced
+        })
+        .await;
         let late = late_error(self.mount(), &handle, &mut reported);
         for before in [&handle.synced, &handle.closed] {
             let mut before = before.lock();
@@ -101,6 +114,11 @@ impl Client {
         session.wait_reported(self.mount().deadline()).await?;
         session.refused(directory.inode, &mut directory.reported.lock())
     }
+}
+
+fn has_nothing_to_flush(file: &FileState) -> bool {
+    let inner = file.inner.lock();
+    inner.is_quiet() && !inner.readers.is_owing()
 }
 
 /// The errors that were not reported yet.

@@ -33,7 +33,7 @@ impl Mount {
         length: u64,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
+        Box::pin(self.between_callbacks(file, deadline, async move {
             let _alone = timeout(deadline, file.gate.write(), || {
                 format!(
                     "fallocate of inode {}: earlier writes to it have not finished",
@@ -42,6 +42,8 @@ impl Mount {
             })
             .await?;
             self.drain(file, deadline).await?;
+            // A mount that opens the file meanwhile then waits for the new length.
+            let _lease = self.lease(file, deadline).await?;
             let _turn = self.turn(file, "fallocate", deadline).await?;
             self.commit_lengths(file, deadline).await?;
             let is_done = || file.inner.lock().attributes.length_bytes >= length;
@@ -58,7 +60,7 @@ impl Mount {
                 }
             }
             Ok(())
-        })
+        }))
     }
 }
 

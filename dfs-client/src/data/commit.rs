@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{LeaseRun, WriteRecall};
 use dfs_common::wire::namespace::{
     Attributes, Caller, NamespaceChange, NamespaceOp, SetAttributes, SetTime, WriteCommit,
@@ -361,12 +362,13 @@ impl Buffers for Mount {
         self.lease_held_files(written).await;
     }
 
-    async fn drop_pages(&self, inodes: &[InodeId]) {
-        self.drop_pages_of(inodes).await;
+    fn carry_out(self: &Arc<Self>, run: LeaseRun, callback: Callback) {
+        let mount = Arc::clone(self);
+        tokio::spawn(async move { mount.answer_callback(run, callback).await });
     }
 
     fn leases_ended(self: &Arc<Self>) {
-        self.watch_open_files();
+        self.check_open_files();
         self.report_programs();
     }
 

@@ -11,9 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
+use dfs_common::wire::callback::FileUse;
 use dfs_common::wire::lease::{LeaseRun, WRITE_LEASES_TOGETHER, WriteGrant, WriteRecall};
 use dfs_common::{Error, ErrorCode, InodeId, Result};
 use dfs_file::dirty::Slab;
+use dfs_file::state::FileCore;
 use dfs_file::write_state::{Alone, Need, Overtaken, Tenure};
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
@@ -201,6 +203,7 @@ impl Mount {
             let is_unfenced = {
                 let mut inner = file.inner.lock();
                 inner.lease.is_unfenced |= grant.after_silence;
+                inner.readers.granted(file_use(&grant, file.inode));
                 inner.lease.is_unfenced
             };
             match grant.present.first() {
@@ -274,15 +277,12 @@ impl Mount {
         {
             tracing::warn!(inode = inode.0, "other mounts see the last writes late: {error}");
         }
+        self.session.report_opens(&[inode]).await;
         let deadline = Instant::now() + RETURN;
         self.session
             .return_write_leases(run, vec![(inode, grant)], deadline)
             .await;
         drop(turn);
-        if let Some(file) = &file {
-            let foreign = file.inner.lock().foreign;
-            self.watch_pages(file, foreign);
-        }
     }
 
     /// Sends what is buffered. If the lease has expired, that needs a new one and therefore the
@@ -321,19 +321,21 @@ impl Mount {
     /// Lets several writes in a row use one lease: passing it on costs as much as hundreds of
     /// writes.
     async fn outwait_burst(file: &FileState) {
+        let progress = |inner: &FileCore| (inner.dirty.last_write(), inner.readers.last_call());
         loop {
-            let last = {
+            let (last, call) = {
                 let inner = file.inner.lock();
-                let last = inner.dirty.last_write();
-                let is_over =
-                    |leased: &Tenure| last <= leased.first_write || Instant::from_std(leased.since).elapsed() >= BURST;
+                let (last, call) = progress(&inner);
+                // A callback would have to be repeated under the next lease.
+                let is_single = |leased: &Tenure| last <= leased.first_write && call == Some(0);
+                let is_over = |leased: &Tenure| is_single(leased) || Instant::from_std(leased.since).elapsed() >= BURST;
                 if inner.lease.tenure.as_ref().is_none_or(is_over) {
                     return;
                 }
-                last
+                (last, call)
             };
             tokio::time::sleep(BURST_PAUSE).await;
-            if file.inner.lock().dirty.last_write() == last {
+            if call.is_some() && progress(&file.inner.lock()) == (last, call) {
                 return;
             }
         }
@@ -357,7 +359,12 @@ impl Mount {
                 continue;
             }
             match self.session.lease_to_write(&inodes, Instant::now() + LEASE_HELD).await {
-                Ok(Some(grant)) => self.session.replace_hold(&inodes, grant.number),
+                Ok(Some(grant)) => {
+                    for file in files.iter().filter(|file| inodes.contains(&file.inode)) {
+                        file.inner.lock().readers.granted(file_use(&grant, file.inode));
+                    }
+                    self.session.replace_hold(&inodes, grant.number);
+                }
                 Ok(None) => {}
                 Err(error) => tracing::info!("other mounts may not see the last writes for a moment: {error}"),
             }
@@ -388,6 +395,14 @@ impl Mount {
             let deadline = Instant::now() + RETURN;
             mount.session.return_write_leases(run, idle, deadline).await;
         });
+    }
+}
+
+fn file_use(grant: &WriteGrant, inode: InodeId) -> FileUse {
+    if grant.open_elsewhere.contains(&inode) {
+        FileUse::Open
+    } else {
+        FileUse::Closed
     }
 }
 

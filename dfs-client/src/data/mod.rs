@@ -3,6 +3,7 @@
 mod after_cuts;
 pub(crate) mod allocate;
 pub(crate) mod allowances;
+mod callbacks;
 pub(crate) mod commit;
 mod draw;
 pub(crate) mod fsync;

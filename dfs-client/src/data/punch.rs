@@ -44,14 +44,18 @@ impl Mount {
         range: ByteRange,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let outcome = self.punch_all(file, caller, range).await;
+            let change = self.punch_all(file, caller, range.clone());
+            let outcome = self.between_callbacks(file, self.deadline(), change).await;
             let length = {
                 let mut inner = file.inner.lock();
                 // The kernel drops the pages of the range only after a success.
                 inner.page_time.doubt();
                 inner.length()
             };
-            self.kernel_pages.forget(file.inode, length);
+            match outcome {
+                Ok(()) => self.kernel_pages.zeroed(file.inode, range),
+                Err(_) => self.kernel_pages.forget(file.inode, length),
+            }
             outcome
         })
     }

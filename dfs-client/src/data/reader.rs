@@ -139,13 +139,13 @@ impl Mount {
         deadline: Instant,
     ) -> Result<Bytes> {
         let file = &handle.file;
-        let _reading = file.page_reads.read().await;
-        let foreign = self.look_before_read(file, deadline).await;
+        self.look_before_read(file, deadline).await;
         loop {
             let as_of = {
                 let mut inner = file.inner.lock();
-                inner.watch.has_pages = true;
-                (inner.history(file.session), self.kernel_pages.ticket())
+                let history = inner.history(file.session);
+                inner.watch.note_age(history.others);
+                (history, self.kernel_pages.ticket())
             };
             let bytes = self.read(handle, offset, size, deadline).await?;
             // The kernel fills the rest of the pages with zeros. If it has learned a greater length
@@ -155,7 +155,7 @@ impl Mount {
                 continue;
             }
             self.kernel_pages.read(file.inode, offset, &bytes, as_of);
-            self.watch_pages(file, foreign);
+
             return Ok(bytes);
         }
     }

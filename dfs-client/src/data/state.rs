@@ -54,8 +54,7 @@ pub(crate) struct FileState {
     /// Writes share it, and a truncation takes it alone. It protects no state, but orders these two
     /// kinds of system calls.
     pub(crate) gate: RwLock<()>,
-    /// Shared by reads of pages that the kernel waits for. Nobody waits for it.
-    pub(crate) page_reads: RwLock<()>,
+
     /// One commit at a time.
     pub(crate) commit_turn: tokio::sync::Mutex<()>,
     /// Held while the write lease is requested or returned.

@@ -70,35 +70,51 @@ impl Mount {
             if length > file.layout.max_length_bytes() {
                 return Err(too_big(file, length));
             }
-            let _alone = timeout(deadline, file.gate.write(), || {
-                format!(
-                    "truncate of inode {}: earlier writes to it have not finished",
-                    file.inode
-                )
-            })
-            .await?;
-            self.drain(file, deadline).await?;
-            // Otherwise other mounts would go on writing between the steps of the truncation.
-            let _lease = self.lease(file, deadline).await?;
-            let _turn = self.turn(file, "truncate", deadline).await?;
-            self.commit_lengths(file, deadline).await?;
-            let before = file.inner.lock().length();
-            let mut attempt = 0;
-            loop {
-                match self.set_length_once(file, caller, length, deadline).await {
-                    // The file is not as this mount assumed.
-                    Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
-                        attempt += 1;
-                        tokio::time::sleep(dfs_file::retry::pause(attempt) / 8).await;
-                        self.refresh(file, deadline).await?;
-                    }
-                    outcome => {
-                        self.kernel_pages.forget(file.inode, before.max(length));
-                        return outcome;
-                    }
+            let change = self.set_length_alone(file, caller, length, deadline);
+            self.between_callbacks(file, deadline, change).await
+        })
+    }
+
+    async fn set_length_alone(
+        self: &Arc<Self>,
+        file: &Arc<FileState>,
+        caller: Caller,
+        length: u64,
+        deadline: Instant,
+    ) -> Result<Attributes> {
+        let _alone = timeout(deadline, file.gate.write(), || {
+            format!(
+                "truncate of inode {}: earlier writes to it have not finished",
+                file.inode
+            )
+        })
+        .await?;
+        self.drain(file, deadline).await?;
+        // Otherwise other mounts would go on writing between the steps of the truncation.
+        let _lease = self.lease(file, deadline).await?;
+        let _turn = self.turn(file, "truncate", deadline).await?;
+        self.commit_lengths(file, deadline).await?;
+        let before = file.inner.lock().length();
+        let mut attempt = 0;
+        loop {
+            match self.set_length_once(file, caller, length, deadline).await {
+                // The file is not as this mount assumed.
+                Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
+                    attempt += 1;
+                    tokio::time::sleep(dfs_file::retry::pause(attempt) / 8).await;
+                    self.refresh(file, deadline).await?;
+                }
+                Ok(attributes) => {
+                    self.kernel_pages
+                        .zeroed(file.inode, before.min(length)..before.max(length));
+                    return Ok(attributes);
+                }
+                Err(error) => {
+                    self.kernel_pages.forget(file.inode, before.max(length));
+                    return Err(error);
                 }
             }
-        })
+        }
     }
 
     async fn set_length_once(
@@ -291,9 +307,10 @@ impl Mount {
     /// Fetches the file's present attributes from metadata.
     pub(crate) fn refresh<'a>(&'a self, file: &'a FileState, deadline: Instant) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            let look = file.inner.lock().watch.begin_look();
             let fresh = self.fetch_attributes(file.inode, deadline).await?;
             Self::learn(file, &fresh);
-            file.inner.lock().watch.looked_ms = self.now_ms();
+            file.inner.lock().watch.end_look(look, self.now_ms());
             Ok(())
         })
     }

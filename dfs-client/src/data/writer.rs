@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::units::BLOCK_SIZE_BYTES;
+use dfs_common::wire::callback::FileUse;
 use dfs_common::{Error, ErrorCode, InodeId, Level, Result};
 use dfs_file::acknowledged::Written;
 use dfs_file::arrival::Arrival;
@@ -50,13 +51,44 @@ pub(crate) enum Origin {
 /// The result of an attempt to add a write to the buffer.
 enum Put {
     /// The buffer grew by this much.
-    Done { grown: usize },
+    Done { grown: usize, then: Afterwards },
+    /// Other kernels may have stores to these bytes, which must be written first.
+    Shared,
     /// The lease on the file is over.
     Uncovered,
     /// Others have truncated the file since room in its volume was drawn.
     Undrawn,
     /// The gap between the end of the file and the write must be checked first.
     Gap,
+}
+
+/// What a write needs before it is answered.
+#[derive(Clone, Copy, Debug, Default)]
+struct Afterwards {
+    /// Other kernels may have its pages, or lack this length.
+    callback: Option<Changed>,
+    /// It was appended elsewhere than this machine's kernel assumes, and ends here.
+    displaced: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Changed {
+    Content,
+    Length(u64),
+    /// By the kernel, which may be writing back for another mount's callback.
+    Mapping,
+}
+
+/// One write, over all its attempts.
+#[derive(Clone, Copy)]
+struct Writing<'a> {
+    offset: u64,
+    data: &'a Bytes,
+    origin: Origin,
+    /// The last drop of the kernel's pages when it began.
+    drops: Option<u64>,
+    /// Other mounts have written back their stores since it began.
+    has_called: bool,
 }
 
 /// A call that takes longer may have been killed before its data arrives here.
@@ -90,7 +122,20 @@ impl Mount {
             // must not be dropped before the write is done.
             let _user = self.using(file);
             let began = Instant::now();
-            let drops = file.inner.lock().watch.drops.last();
+            let drops = {
+                let watch = &mut file.inner.lock().watch;
+                if origin != Origin::Mapping && handle.mode.is_cached() {
+                    watch.give();
+                }
+                watch.last_drop()
+            };
+            let mut writing = Writing {
+                offset,
+                data,
+                origin,
+                drops,
+                has_called: false,
+            };
             // The kernel may write back a mapped page through any handle.
             let append = handle.mode.append && origin == Origin::Call;
             let at = (!append).then_some(offset);
@@ -106,24 +151,26 @@ impl Mount {
                 if append && matches!(cover, Cover::Waived) {
                     self.refresh(file, deadline).await?;
                 }
-                let put = self.put(handle, (offset, data), (origin, drops), &cover)?;
+                let put = self.put(handle, writing, &cover)?;
                 if !handle.mode.is_cached() || began.elapsed() > PROMPT {
                     // The kernel may have read the old data again in the meantime.
                     file.inner.lock().page_time.doubt();
                 }
                 match put {
-                    Put::Done { grown } => {
+                    Put::Done { grown, then } => {
                         // The room for what the buffer grew by is returned when the data has
                         // arrived.
                         room.keep(grown);
-                        drop(drawn);
-                        let is_call = origin != Origin::Mapping && handle.mode.is_cached();
-                        if is_call && (drops.is_none() || file.inner.lock().watch.drops.last() != drops) {
-                            self.drop_pages_soon(file);
-                        }
+                        drop((drawn, room, shared, cover));
+                        self.finish_write(file, then).await;
                         return Ok(data.len() as u32);
                     }
                     Put::Uncovered => {}
+                    Put::Shared => {
+                        drop((shared, cover));
+                        self.call_readers(file, None).await;
+                        writing.has_called = true;
+                    }
                     Put::Undrawn => {
                         drop((shared, cover));
                         drawn = self.draw(file, (at, data.len() as u64), deadline).await?;
@@ -137,14 +184,72 @@ impl Mount {
         })
     }
 
-    fn put(
-        self: &Arc<Self>,
+    async fn finish_write(self: &Arc<Self>, file: &Arc<FileState>, then: Afterwards) {
+        match then.callback {
+            None => {}
+            Some(Changed::Content) => self.call_readers(file, None).await,
+            Some(Changed::Length(length)) => self.call_readers(file, Some(length)).await,
+            Some(Changed::Mapping) => self.call_readers_soon(file),
+        }
+        if then.displaced.is_some()
+            && self
+                .session
+                .kernel()
+                .is_some_and(|kernel| kernel.is_watched(file.inode))
+        {
+            self.refresh_kernel(file, then.displaced).await;
+        }
+    }
+
+    /// Notes what the kernel has of a write, and returns the parts that change the file.
+    fn changed_parts(
+        &self,
         handle: &Handle,
-        (offset, data): (u64, &Bytes),
-        (origin, drops): (Origin, Option<u64>),
+        inner: &mut FileCore,
+        writing: Writing<'_>,
         cover: &Cover<'_>,
-    ) -> Result<Put> {
-        let file = &handle.file;
+    ) -> Vec<Range<usize>> {
+        let (file, Writing { offset, data, .. }) = (&handle.file, writing);
+        let history = inner.history(file.session);
+        if writing.origin != Origin::Mapping {
+            if handle.mode.is_cached() {
+                inner.watch.note_age(history.others);
+                if writing.drops.is_some() && inner.watch.last_drop() == writing.drops {
+                    self.kernel_pages.written(file.inode, offset, data, history);
+                } else {
+                    self.kernel_pages.written_while_dropped(file.inode, offset, data.len());
+                }
+            }
+            return std::iter::once(0..data.len()).collect();
+        }
+        let is_covered = !matches!(cover, Cover::Waived);
+        // At ONE, a read may have returned older content than the last change that is known.
+        let read = if is_covered && file.read_level != Level::One {
+            Contents::Current
+        } else {
+            Contents::PerhapsOlder
+        };
+        let mut changed = self
+            .kernel_pages
+            .written_back(file.inode, offset, data, (history, read));
+        if is_covered && history.others > 0 {
+            // The kernel may not know of another mount's truncation, and a store never extends a file.
+            let end = usize::try_from(inner.length().saturating_sub(offset)).unwrap_or(usize::MAX);
+            changed.retain_mut(|part| {
+                part.end = part.end.min(end);
+                part.start < part.end
+            });
+        }
+        changed
+    }
+
+    fn put(self: &Arc<Self>, handle: &Handle, writing: Writing<'_>, cover: &Cover<'_>) -> Result<Put> {
+        let (
+            file,
+            Writing {
+                offset, data, origin, ..
+            },
+        ) = (&handle.file, writing);
         let mut inner = file.inner.lock();
         if !matches!(cover, Cover::Waived) && !self.may_buffer(file) {
             return Ok(Put::Uncovered);
@@ -173,33 +278,23 @@ impl Mount {
         if at > length && inner.cleared_gap != Some((length, at)) && !knows_end() {
             return Ok(Put::Gap);
         }
-        let history = inner.history(file.session);
-        let changed = match origin {
-            Origin::Call | Origin::CallAtOffset => {
-                if handle.mode.is_cached() {
-                    inner.watch.has_pages = true;
-                    if drops.is_some() && inner.watch.drops.last() == drops {
-                        self.kernel_pages.written(file.inode, at, data, history);
-                    } else {
-                        self.kernel_pages.written_while_dropped(file.inode, at, data.len());
-                    }
-                }
-                std::iter::once(0..data.len()).collect()
-            }
-            Origin::Mapping => {
-                // At ONE, a read may have returned older content than the last change that is
-                // known.
-                let read = if !matches!(cover, Cover::Waived) && file.read_level != Level::One {
-                    Contents::Current
-                } else {
-                    Contents::PerhapsOlder
-                };
-                self.kernel_pages.written_back(file.inode, at, data, (history, read))
-            }
-        };
-        if changed.is_empty() {
-            return Ok(Put::Done { grown: 0 });
+        let may_call = !matches!(cover, Cover::Waived);
+        if may_call && origin != Origin::Mapping && at < length && !writing.has_called && inner.readers.may_have_pages()
+        {
+            return Ok(Put::Shared);
         }
+        let changed = self.changed_parts(handle, &mut inner, writing, cover);
+        let mut then = Afterwards::default();
+        if changed.is_empty() {
+            return Ok(Put::Done { grown: 0, then });
+        }
+        then.displaced = (at != offset).then_some(end);
+        then.callback = match origin {
+            _ if !may_call || inner.readers.file_use() == FileUse::Closed => None,
+            Origin::Mapping => (inner.readers.may_have_pages() && inner.readers.owe()).then_some(Changed::Mapping),
+            _ if end > length => Some(Changed::Length(end)),
+            _ => inner.readers.may_have_pages().then_some(Changed::Content),
+        };
         inner.cleared_gap = None;
         inner.made_sparse |= at / BLOCK_SIZE_BYTES as u64 > length.div_ceil(BLOCK_SIZE_BYTES as u64);
         let now_ms = self.now_ms();
@@ -212,7 +307,7 @@ impl Mount {
         for (index, slab) in taken {
             self.start(file, index, slab, Durability::Later);
         }
-        Ok(Put::Done { grown })
+        Ok(Put::Done { grown, then })
     }
 
     /// Sends every slab that is full, needed by a drain, or at least this old.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 
-use dfs_common::{FileLock, InodeId, LockOwner, LockRefusal, LockTable, Result, SessionId};
+use dfs_common::{FileLock, InodeId, LockKind, LockOwner, LockRefusal, LockTable, Result, SessionId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -30,6 +30,33 @@ pub(super) struct Known {
     pub(super) claims: Vec<Claim>,
     /// Locks that the group may have granted although no answer arrived. No process has them.
     pub(super) doubtful: Vec<FileLock>,
+    /// Who has had locks that this mount granted itself, and may have stored to mappings under them.
+    pub(super) earlier: Lockholders,
+}
+
+/// Processes that a [`Lockholders`] remembers. Those that have ended need no remembering, since
+/// their stores were written back then.
+const HOLDERS_MAX: usize = 256;
+
+/// The processes that have had locks on a file.
+#[derive(Debug, Default)]
+pub(super) struct Lockholders {
+    /// The latest last.
+    pub(super) processes: Vec<u32>,
+    pub(super) any_exclusive: bool,
+}
+
+impl Lockholders {
+    pub(super) fn add(&mut self, lock: &FileLock) {
+        self.any_exclusive |= lock.kind == LockKind::Exclusive;
+        if self.processes.last() != Some(&lock.process) {
+            self.processes.retain(|&process| process != lock.process);
+            self.processes.push(lock.process);
+        }
+        if self.processes.len() > HOLDERS_MAX {
+            self.processes.remove(0);
+        }
+    }
 }
 
 /// One call that wants a lock.
@@ -115,7 +142,11 @@ impl<'a> Claiming<'a> {
         let mut known = self.locks.known.lock();
         let is_open = |claim: &Claim| claim.number == self.number && !claim.is_closed;
         let may = known.decider == Decider::Mount && known.claims.iter().any(is_open);
-        may.then(|| known.table.acquire(wanted))
+        may.then(|| {
+            known.table.acquire(wanted)?;
+            known.earlier.add(&wanted);
+            Ok(())
+        })
     }
 }
 
@@ -143,6 +174,11 @@ impl Locks {
         self.files.lock().get(&inode).cloned()
     }
 
+    /// Whether the owner has a lock on the file.
+    pub(crate) fn is_holding(&self, inode: InodeId, owner: &LockOwner) -> bool {
+        self.get(inode).is_some_and(|locks| locks.has(owner))
+    }
+
     pub(crate) fn knows(&self, inode: InodeId) -> bool {
         self.files.lock().contains_key(&inode)
     }
@@ -159,6 +195,7 @@ impl Locks {
                 table: LockTable::default(),
                 claims: Vec::new(),
                 doubtful: Vec::new(),
+                earlier: Lockholders::default(),
             }),
             exchange: tokio::sync::Mutex::default(),
             is_returning: AtomicBool::new(false),

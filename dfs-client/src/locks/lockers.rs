@@ -34,6 +34,8 @@ struct Locker {
     locked_through: FileHandleId,
     asked_through: FileHandleId,
     releases: Releases,
+    /// It has a lock at present.
+    is_holding: bool,
 }
 
 /// How often an owner's locks have ended with a handle while it asked through another.
@@ -72,7 +74,27 @@ impl Lockers {
             ..Locker::new(through)
         });
         locker.locked_through = through;
+        locker.is_holding = true;
         locker.releases == asked
+    }
+
+    /// The owner has released its last lock.
+    pub(crate) fn let_go(&self, owner: LockOwner) {
+        if let Some(locker) = self.state.lock().owners.get_mut(&owner) {
+            locker.is_holding = false;
+        }
+    }
+
+    /// The handles through which the present locks were taken.
+    pub(crate) fn holding_handles(&self) -> Vec<FileHandleId> {
+        let state = self.state.lock();
+        let holding = state.owners.values().filter(|locker| locker.is_holding);
+        holding.map(|locker| locker.locked_through).collect()
+    }
+
+    /// Whether locks of released handles are still there.
+    pub(crate) fn is_unlocking(&self) -> bool {
+        !self.state.lock().unlocking.is_empty()
     }
 
     /// The owner has closed a descriptor, and has no locks any more.
@@ -88,6 +110,7 @@ impl Lockers {
             if locker.locked_through == handle {
                 ended.push(owner);
                 locker.releases.0 += 1;
+                locker.is_holding = false;
                 locker.locked_through = locker.asked_through;
             } else if locker.asked_through == handle {
                 locker.asked_through = locker.locked_through;
@@ -114,6 +137,7 @@ impl Locker {
             locked_through: through,
             asked_through: through,
             releases: Releases(0),
+            is_holding: false,
         }
     }
 }

@@ -94,9 +94,7 @@ impl Mount {
         let _exchange = locks.exchange.lock().await;
         // Calls that arrive from now on wait for the end of this exchange, and then ask the group.
         locks.known.lock().decider = Decider::Group;
-        if let Some(file) = self.open_file(inode) {
-            self.write_back(&file).await;
-        }
+        self.write_back(inode, locks).await;
         let granted = locks.known.lock().table.clone();
         let op = NamespaceOp::ReturnLocks { inode, locks: granted };
         match self.session.change_in(session, op, self.deadline()).await {

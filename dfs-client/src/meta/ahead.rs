@@ -23,7 +23,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dfs_common::wire::hold::HeldDirectory;
-use dfs_common::wire::meta::{HOLD_LEASE_MS, Reservation};
+use dfs_common::wire::meta::{HOLD_LEASE_MS, Premise, Reservation};
 use dfs_common::wire::namespace::{
     Attributes, Caller, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
@@ -72,6 +72,7 @@ struct Entry {
     caller: Caller,
     op: NamespaceOp,
     foreseen: Foreseen,
+    premise: Premise,
     session: SessionId,
     hold: HoldEpoch,
     /// See [`Terms::hold_lost`].

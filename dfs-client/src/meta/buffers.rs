@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dfs_common::InodeId;
+use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{LeaseRun, WriteRecall};
 use tokio::time::Instant;
 
@@ -21,11 +22,10 @@ pub(crate) trait Buffers: Send + Sync + 'static {
     /// gives that up. Otherwise others would read them without the writes that are still buffered.
     fn lease_held(self: &Arc<Self>, written: &[InodeId]) -> impl Future<Output = ()> + Send;
 
-    /// Another mount is about to change these inodes. Has the kernel drop the pages of those that
-    /// are open.
-    fn drop_pages(&self, inodes: &[InodeId]) -> impl Future<Output = ()> + Send;
+    /// Carries out another mount's callback, then answers it. Does not wait.
+    fn carry_out(self: &Arc<Self>, run: LeaseRun, callback: Callback);
 
-    /// This mount has lost leases: others may change the files that it has open.
+    /// This mount has lost leases: it may have missed callbacks for the files that it has open.
     fn leases_ended(self: &Arc<Self>);
 
     /// Writes back what is buffered of a file, then returns its write lease. Does not wait.

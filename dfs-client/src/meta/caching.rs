@@ -1,8 +1,8 @@
 //! Answers from the caches under caching leases, what the kernel may keep of them, and the task
 //! that renews the leases and carries out recalls.
 //!
-//! Invariant: a recall is confirmed only after this mount and its kernel have dropped what it
-//! names.
+//! Invariant: a recall is confirmed only after this mount and its kernel have dropped the names and
+//! attributes that it is about, and the leader knows which of its files are open here.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,10 +21,11 @@ use tokio_util::sync::CancellationToken;
 use super::ahead::Own;
 use super::buffers::Buffers;
 use super::held::Target;
-use super::leases::KernelCache;
+
 use super::reason::unexpected;
 use super::session::Session;
 use super::writing::LeasesKnown;
+use crate::kernel::KernelCache;
 
 /// How long one request for recalls waits at the leader. Well below the lease that its answer
 /// renews.
@@ -269,6 +270,16 @@ impl Session {
         self.now_ms() < self.leases.until_ms() && self.leases.inner.lock().cache.vouches(attributes)
     }
 
+    /// Whether this mount has its leases, so that no callback can have passed it by unnoticed.
+    pub(crate) fn has_leases(&self) -> bool {
+        self.now_ms() < self.leases.until_ms()
+    }
+
+    /// Whether no other mount was connected when the leader was heard last.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.leases.is_alone.load(Ordering::Acquire)
+    }
+
     /// The kernel that has cached answers of this mount.
     pub(crate) fn kernel(&self) -> Option<Arc<dyn KernelCache>> {
         self.leases.kernel.get().cloned()
@@ -342,12 +353,17 @@ impl Session {
                 for &recall in &recalls.write_leases {
                     buffers.write_back(recalls.run, recall);
                 }
+                for &callback in &recalls.callbacks {
+                    buffers.carry_out(recalls.run, callback);
+                }
                 if is_same_run {
-                    let pages = buffers.drop_pages(&recalls.inodes);
-                    tokio::join!(self.forgotten_by_kernel(&recalls.inodes), pages);
+                    tokio::join!(
+                        self.forgotten_by_kernel(&recalls.inodes),
+                        self.report_opens(&recalls.inodes)
+                    );
                 } else {
                     buffers.leases_ended();
-                    self.all_forgotten_by_kernel().await;
+                    tokio::join!(self.all_forgotten_by_kernel(), self.report_all_opens());
                 }
                 Ok(())
             }

@@ -24,6 +24,7 @@ mod name_filter;
 mod names;
 mod overlaps;
 mod places;
+mod premise;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -103,7 +103,7 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
         if end == End::Trouble && !written.is_empty() {
             leader_is_back(session, hold).await;
         }
-        buffers.lease_held(&written).await;
+        tokio::join!(buffers.lease_held(&written), session.report_all_opens());
         give_up(session, hold).await;
         // The changes that waited are now sent, like all that are not about held inodes.
         ahead.resume();

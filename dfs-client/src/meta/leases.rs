@@ -12,16 +12,7 @@ use dfs_lease::{Asked, Changed, NamespaceCache, Outdated, Shown, WriteLeases};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-/// What the kernel has cached.
-pub trait KernelCache: Send + Sync {
-    /// Drops the attributes of an inode. `false`: the kernel does not know the inode, or it has an
-    /// answer that it has not read yet. This may block for a moment.
-    fn drop_attributes(&self, inode: InodeId) -> bool;
-
-    /// Drops the pages of a file, after writing back those that programs have changed through
-    /// mappings. Waits for reads and writes of these pages that are in progress.
-    fn drop_pages(&self, inode: InodeId);
-}
+use crate::kernel::KernelCache;
 
 /// A run of leases begins.
 #[derive(Debug, Default)]

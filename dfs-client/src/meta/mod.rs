@@ -3,6 +3,7 @@
 mod ahead;
 mod buffers;
 mod caching;
+mod callbacks;
 mod describe;
 mod existing;
 mod held;
@@ -24,7 +25,7 @@ mod writing;
 pub(crate) use buffers::Buffers;
 pub use caching::Showing;
 pub(crate) use leader::Leader;
-pub use leases::KernelCache;
+
 pub(crate) use reason::{mismatch, unexpected};
 pub(crate) use search::LeaderSearch;
 pub(crate) use session::{Introduction, LOCKS_RECALLED, SYSTEM, Session};

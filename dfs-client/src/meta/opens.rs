@@ -17,6 +17,8 @@ pub(crate) struct OpenSet {
     counts: BTreeMap<InodeId, u32>,
     changed: BTreeSet<InodeId>,
     reported: BTreeSet<InodeId>,
+    /// What the report that is under way adds.
+    unconfirmed: BTreeSet<InodeId>,
     report: u64,
     whole: bool,
 }
@@ -83,6 +85,7 @@ impl OpenSet {
                 closed.push(inode);
             }
         }
+        self.unconfirmed = opened.iter().copied().collect();
         OpenReport {
             all: false,
             opened,
@@ -92,8 +95,22 @@ impl OpenSet {
     }
 
     /// The leader has accepted the last report.
-    pub(crate) const fn reported(&mut self) {
+    pub(crate) fn reported(&mut self) {
         self.whole = false;
+        self.unconfirmed.clear();
+    }
+
+    /// Whether the inode is open, and the leader may not know that.
+    pub(crate) fn is_unreported(&self, inode: InodeId) -> bool {
+        self.is_open(inode) && (self.whole || !self.reported.contains(&inode) || self.unconfirmed.contains(&inode))
+    }
+
+    pub(crate) fn unreported(&self) -> Vec<InodeId> {
+        self.counts
+            .keys()
+            .copied()
+            .filter(|&inode| self.is_unreported(inode))
+            .collect()
     }
 
     /// The next report has to be the whole list: the leader asked for it, or did not answer the

@@ -13,7 +13,7 @@ mod life;
 mod reads;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
@@ -70,6 +70,8 @@ pub(crate) struct Session {
     statahead: Mutex<Statahead>,
     /// Ticks when a keep-alive is answered.
     heard: watch::Sender<u64>,
+    /// See [`Session::was_evicted`].
+    evicted: AtomicU64,
 }
 
 /// A sequence number in use. Dropping it finishes the number, also when the caller was killed.
@@ -125,6 +127,7 @@ impl Session {
             leases: Leases::default(),
             statahead: Mutex::default(),
             heard: watch::Sender::new(0),
+            evicted: AtomicU64::new(0),
         }))
     }
 

@@ -39,3 +39,57 @@ pub struct ChangeAnswer {
     /// directories whose entries changed. A client would ask for them next.
     pub parents: Vec<Attributes>,
 }
+
+/// A change that a mount has made under a hold, and reports afterwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldChange {
+    pub request: ChangeRequest,
+    pub premise: Premise,
+}
+
+impl From<ChangeRequest> for HeldChange {
+    fn from(request: ChangeRequest) -> Self {
+        let premise = Premise::Hold;
+        Self { request, premise }
+    }
+}
+
+/// What must still be true for a change to be accepted after its hold has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Premise {
+    /// It is not accepted then.
+    Hold,
+    /// No other session has written to the file, or truncated it.
+    SoleWriter,
+    /// These inodes are as the mount found them, and the names in the change lead to no others.
+    Unchanged(Vec<InodeVersion>),
+}
+
+impl Premise {
+    /// The inodes that it names.
+    pub fn versions(&self) -> &[InodeVersion] {
+        match self {
+            Self::Unchanged(versions) => versions,
+            Self::Hold | Self::SoleWriter => &[],
+        }
+    }
+}
+
+/// One state of an inode. The counter alone could be reached by another mount's change in place of
+/// one that was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InodeVersion {
+    pub inode: InodeId,
+    pub change: u64,
+    pub ctime: Timestamp,
+}
+
+impl From<&Attributes> for InodeVersion {
+    fn from(attributes: &Attributes) -> Self {
+        Self {
+            inode: attributes.inode,
+            change: attributes.change,
+            ctime: attributes.ctime,
+        }
+    }
+}

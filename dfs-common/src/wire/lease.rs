@@ -10,6 +10,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::callback::Callback;
 use super::change::{ChangeAnswer, ChangeRequest};
 use super::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
 use crate::error::Error;
@@ -70,10 +71,11 @@ pub const WRITE_LEASES_TOGETHER: usize = 1 << 12;
 pub struct Recalls {
     pub run: LeaseRun,
     pub inodes: Vec<InodeId>,
-    /// Number of the last of these recalls, and of those in `write_leases`.
+    /// Number of the last of these recalls, and of those in `write_leases` and `callbacks`.
     pub number: u64,
     /// Write leases that the session is to return, once it has written back what it has buffered.
     pub write_leases: Vec<WriteRecall>,
+    pub callbacks: Vec<Callback>,
     /// Whether the session has the write leases on the files that it named when it began this run.
     pub kept: bool,
     /// No other mount is connected at present.
@@ -110,6 +112,8 @@ pub struct WriteGrant {
     pub after_silence: bool,
     /// Present attributes of the files, except those that cannot be read at once.
     pub present: Vec<Attributes>,
+    /// Those of the files that other mounts may have open. Changes of them need callbacks.
+    pub open_elsewhere: Vec<InodeId>,
 }
 
 /// Returns write leases, then asks for others.

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::audit::{AuditAnswer, AuditRequest};
 pub use super::awaited::{AwaitedAnswer, AwaitedLock, MAX_BEHIND, WaitId};
-pub use super::change::{ChangeAnswer, ChangeRequest, Shown};
+use super::callback::{CallbackDone, CallbackRequest, FileUse};
+pub use super::change::{ChangeAnswer, ChangeRequest, HeldChange, InodeVersion, Premise, Shown};
 use super::health::{HealthEvents, HealthRequest};
 use super::hold::{HeldDirectory, HoldRequest};
 pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, Notices, PANIC_BYTES_MAX, Panics};
@@ -52,7 +53,7 @@ pub enum MetaRequest {
     KeepAlive(KeepAlive),
     Change(ChangeRequest),
     /// Changes of one session, in order. Each is independent: a failure does not undo the others.
-    Changes(Vec<ChangeRequest>),
+    Changes(Vec<HeldChange>),
     /// Requests a range of inode numbers, so that the session can show changes to their callers
     /// before it sends them. Also returns the session's present hold epoch. `known` is the end of
     /// the last range that the session received (0: none). If the group has assigned a newer range
@@ -241,6 +242,9 @@ pub enum MetaRequest {
         session: SessionId,
         report: Box<observe::MountReport>,
     },
+    /// Answered when the other mounts have carried it out, or their leases are over.
+    CallBack(CallbackRequest),
+    CallbackDone(CallbackDone),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the
@@ -372,6 +376,8 @@ pub enum MetaResponse {
     /// The token is recorded, and the key service signs it.
     TokenRecorded(TokenId),
     Observed(observe::Answer),
+    /// Whether any of the mounts that were called has the file open.
+    CalledBack(FileUse),
 }
 
 impl MetaResponse {

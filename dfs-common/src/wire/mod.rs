@@ -9,6 +9,7 @@
 mod access;
 pub mod audit;
 mod awaited;
+pub mod callback;
 mod change;
 mod file_key;
 pub mod health;
@@ -32,7 +33,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 26;
+pub const PROTOCOL_VERSION: u32 = 27;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

@@ -326,6 +326,12 @@ pub enum NamespaceOp {
 }
 
 impl NamespaceOp {
+    /// Whether it can take a name away from an inode.
+    #[must_use]
+    pub const fn removes_names(&self) -> bool {
+        matches!(self, Self::Unlink { .. } | Self::Rmdir { .. } | Self::Rename { .. })
+    }
+
     /// The directory in which this creates a regular file, if it does, and the file's key.
     pub const fn new_key(&mut self) -> Option<(InodeId, &mut NewKey)> {
         match self {

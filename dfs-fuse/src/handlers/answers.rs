@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use dfs_client::{Client, OpenMode, Showing};
-use dfs_common::wire::namespace::Attributes;
+use dfs_common::wire::namespace::{Attributes, FileKind};
 use dfs_common::{FileHandleId, InodeId, ValidName};
 use fuser::{Errno, FileHandle, Generation, ReplyAttr, ReplyCreate, ReplyEntry};
 use parking_lot::Mutex;
@@ -12,9 +12,12 @@ use parking_lot::Mutex;
 use crate::convert;
 use crate::directory::Directories;
 use crate::ids::Ids;
+use crate::kernel::Kernel;
 use crate::moved::{self, Place, ShownNames, Verdict};
+use crate::open_files::Forcing;
 use crate::privileges::PrivilegedFiles;
 use crate::stat::StatReply;
+use crate::wal::WalIndexes;
 
 /// Inode numbers are never reused, so one generation is enough.
 pub(super) const GENERATION: Generation = Generation(0);
@@ -22,6 +25,10 @@ pub(super) const GENERATION: Generation = Generation(0);
 /// How long the kernel may keep what it learns from setattr, link and create. It takes these
 /// answers even if it was told to drop the inode's attributes before it reads them.
 const OVERRIDES: Duration = Duration::ZERO;
+
+/// How often such an answer is fetched again while another mount keeps changing the file. The next
+/// change then corrects it.
+const REFETCHES: u32 = 4;
 
 /// Who wants a file's attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,15 +47,19 @@ pub(super) struct Answers {
     pub(super) directories: Arc<Directories>,
     pub(super) privileged: Arc<PrivilegedFiles>,
     pub(super) names: Arc<Mutex<ShownNames>>,
+    pub(super) kernel: Arc<Kernel>,
+    pub(super) wal: Arc<WalIndexes>,
 }
 
 impl Answers {
-    pub(super) fn new(client: Client) -> Self {
+    pub(super) fn new(client: Client, kernel: Arc<Kernel>) -> Self {
         Self {
             ids: Ids::new(client.mapped_host()),
             client,
             directories: Arc::default(),
             privileged: Arc::default(),
+            kernel,
+            wal: Arc::default(),
             names: Arc::new(Mutex::new(ShownNames::new(Instant::now()))),
         }
     }
@@ -59,6 +70,7 @@ impl Answers {
     }
 
     fn send_entry(&self, reply: ReplyEntry, place: Place<'_>, attributes: &Attributes) {
+        self.wal.note(place.1, attributes.inode);
         self.note(attributes);
         self.show(Some(place), attributes, |ttl| {
             reply.entry(&ttl, &self.ids.attr(attributes), GENERATION);
@@ -112,6 +124,49 @@ impl Answers {
         });
     }
 
+    /// Whether the kernel's pages must go before it gets these attributes. It would drop them itself,
+    /// but only after it has set the length, and another reader can get in between. A shorter length
+    /// is the exception: the kernel would ignore it after the notification.
+    pub(super) fn has_outdated_pages(&self, attributes: &Attributes) -> bool {
+        let is_shorter = || {
+            self.kernel
+                .files
+                .get(attributes.inode)
+                .is_none_or(|file| file.may_exceed(attributes.length_bytes))
+        };
+        self.client.has_outdated_pages(attributes) && !is_shorter()
+    }
+
+    pub(super) async fn drop_outdated_pages(&self, attributes: &Attributes) {
+        if self.has_outdated_pages(attributes) {
+            self.client.drop_outdated_pages(attributes).await;
+        }
+    }
+
+    /// Prepares an answer that the kernel takes in any case, so that it undoes no callback that has
+    /// come since the count `asked` of `Recent`. The guard is to be dropped after the answer.
+    pub(super) async fn forced(
+        &self,
+        mut attributes: Attributes,
+        thread: u32,
+        mut asked: u64,
+    ) -> (Attributes, Option<Forcing>) {
+        for _ in 0..REFETCHES {
+            let Some(file) = self.kernel.files.get(attributes.inode) else {
+                break;
+            };
+            if let Some(forcing) = file.force(thread, attributes.length_bytes, asked) {
+                return (attributes, Some(forcing));
+            }
+            asked = self.kernel.recent.now();
+            // The change has been made, so this is no reason to fail.
+            attributes = self.client.attributes(attributes.inode).await.unwrap_or(attributes);
+        }
+        let file = self.kernel.files.get(attributes.inode);
+        let forcing = file.and_then(|file| file.force(thread, attributes.length_bytes, u64::MAX));
+        (attributes, forcing)
+    }
+
     /// Answers `setattr`.
     pub(super) fn changed(&self, reply: ReplyAttr, attributes: &Attributes) {
         self.note(attributes);
@@ -119,20 +174,10 @@ impl Answers {
     }
 
     /// Answers `create` and `tmpfile`.
-    pub(super) fn created(
-        &self,
-        reply: ReplyCreate,
-        mode: OpenMode,
-        result: Result<(Attributes, FileHandleId), Errno>,
-    ) {
-        match result {
-            Ok((attributes, handle)) => {
-                self.note(&attributes);
-                let (handle, flags) = (FileHandle(handle.get()), convert::handle_flags(mode));
-                reply.created(&OVERRIDES, &self.ids.attr(&attributes), GENERATION, handle, flags);
-            }
-            Err(errno) => reply.error(errno),
-        }
+    pub(super) fn created(&self, reply: ReplyCreate, mode: OpenMode, attributes: &Attributes, handle: FileHandleId) {
+        self.note(attributes);
+        let (handle, flags) = (FileHandle(handle.get()), convert::handle_flags(mode));
+        reply.created(&OVERRIDES, &self.ids.attr(attributes), GENERATION, handle, flags);
     }
 
     /// Calls `reply` with the time for which the kernel may keep this.
@@ -145,6 +190,11 @@ impl Answers {
         self.client.shows(attributes);
         self.privileged.note(attributes);
         self.directories.note(attributes);
+        if attributes.kind == FileKind::Regular
+            && let Some(file) = self.kernel.files.get(attributes.inode)
+        {
+            file.show(attributes.length_bytes);
+        }
     }
 }
 

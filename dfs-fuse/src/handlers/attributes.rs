@@ -11,6 +11,7 @@ use fuser::{AccessFlags, ReplyAttr, ReplyEmpty, ReplyStatfs, Request};
 use super::{Asker, Handlers};
 use crate::convert::{self, attr_with_room};
 use crate::operation::Operation;
+use crate::permissions::WRITE;
 use crate::privileges::SetIdBits;
 use crate::requests::Subject;
 use crate::stat::StatReply;
@@ -21,20 +22,32 @@ const STATFS_BLOCK_BYTES: u32 = 4096;
 impl Handlers {
     pub(crate) fn stat(&self, request: &Request, inode: InodeId, asker: Asker, reply: StatReply) {
         let client = self.client.clone();
+        let mut question = self
+            .answers
+            .kernel
+            .files
+            .get(inode)
+            .map(|file| file.ask(request.pid(), None));
+        let mut note_length = move |attributes: &Attributes| {
+            if let Some(question) = &mut question {
+                question.length_bytes = Some(attributes.length_bytes);
+            }
+        };
         let recent = self.requests.recent().take(request.pid(), Some(inode));
         let known = client.known_attributes(inode).or(recent);
         // The kernel does not need to know how much space a file uses when it checks its pages.
         let needs_room = move |known: &Attributes| asker == Asker::Program && convert::is_sparse(known);
-        let needs_drop = |known: &Attributes| asker == Asker::PageCache && client.has_outdated_pages(known);
+        let needs_drop = |known: &Attributes| self.answers.has_outdated_pages(known);
         if let Some(attributes) = known.as_ref().filter(|known| !needs_room(known) && !needs_drop(known)) {
             Count::CacheHits.add(1);
             MOUNT.count(MountOperation::Getattr, None);
+            note_length(attributes);
             return self.answers.attributes(reply, asker, attributes);
         }
         Count::CacheMisses.add(1);
         let subject = Subject::reading(request, Operation::Getattr, inode);
         let (answers, directories) = (self.answers.clone(), Arc::clone(&self.answers.directories));
-        let ids = answers.ids.clone();
+        let shared = answers.clone();
         let work = async move {
             let attributes = match known {
                 Some(attributes) => attributes,
@@ -43,11 +56,9 @@ impl Handlers {
                     answer => answer?,
                 },
             };
-            if asker == Asker::PageCache {
-                client.drop_outdated_pages(&attributes).await;
-            }
+            shared.drop_outdated_pages(&attributes).await;
             let room = if needs_room(&attributes) {
-                Some(attr_with_room(&client, &attributes, ids.attr(&attributes)).await)
+                Some(attr_with_room(&client, &attributes, shared.ids.attr(&attributes)).await)
             } else {
                 None
             };
@@ -57,10 +68,14 @@ impl Handlers {
             // Writes by this mount change how much space the file uses, and only the chains know
             // how much.
             Ok((attributes, Some(attr))) => {
+                note_length(&attributes);
                 answers.note(&attributes);
                 reply.send(&Duration::ZERO, &attributes, &attr);
             }
-            Ok((attributes, None)) => answers.attributes(reply, asker, &attributes),
+            Ok((attributes, None)) => {
+                note_length(&attributes);
+                answers.attributes(reply, asker, &attributes);
+            }
             Err(errno) => reply.error(errno),
         });
     }
@@ -79,13 +94,19 @@ impl Handlers {
         let client = self.client.clone();
         let (privileged, answers) = (Arc::clone(&self.answers.privileged), self.answers.clone());
         let caller = self.answers.ids.caller(request);
-        let (ids, thread) = (answers.ids.clone(), request.pid());
+        let (shared, requester, asked) = (answers.clone(), self.requester(request), self.requests.recent().now());
+        let thread = requester.thread;
         let owner_changes = set.uid.is_some() || set.gid.is_some();
         let subject = Subject::changing(request, Operation::Setattr, inode);
         let work = async move {
             if owner_changes || (set.mode.is_some() && caller.uid != 0) {
                 let present = client.attributes(inode).await?;
-                ids.prepare(&present, (caller, thread), &mut set)?;
+                shared.ids.prepare(&present, (caller, thread), &mut set)?;
+            }
+            if size.is_some() && handle.is_none() && requester.local.uid != 0 {
+                shared
+                    .check_again(requester, &client.attributes(inode).await?, WRITE)
+                    .await?;
             }
             // With FUSE_HANDLE_KILLPRIV_V2 the file system must clear setuid and setgid itself. The
             // group does that with every change of owner, and with a truncation by another user
@@ -93,10 +114,11 @@ impl Handlers {
             if !owner_changes && set_id_bits == SetIdBits::Clear && privileged.contains(inode) {
                 privileged.clear(&client, inode, (caller, thread)).await?;
             }
-            client.set_attributes(caller, inode, set, size, handle).await
+            let attributes = client.set_attributes(caller, inode, set, size, handle).await?;
+            Ok(shared.forced(attributes, thread, asked).await)
         };
         self.requests.serve(subject, work, move |result| match result {
-            Ok(attributes) => answers.changed(reply, &attributes),
+            Ok((attributes, _forcing)) => answers.changed(reply, &attributes),
             Err(errno) => reply.error(errno),
         });
     }

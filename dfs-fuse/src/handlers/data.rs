@@ -1,6 +1,7 @@
 //! Contents of open files.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_client::{Allocation, Seek, SyncScope};
 use dfs_common::{FileHandleId, InodeId};
@@ -12,6 +13,9 @@ use crate::operation::Operation;
 use crate::privileges::remove_capability;
 use crate::requests::Subject;
 use crate::transfer::Transfer;
+
+/// Pause between two checks whether an earlier read has ended.
+const READ_PAUSE: Duration = Duration::from_millis(1);
 
 impl Handlers {
     pub(crate) fn read(
@@ -26,18 +30,32 @@ impl Handlers {
         let client = self.client.clone();
         let subject = Subject::reading(request, Operation::Read, inode).of_bytes(size);
         let times = self.times;
+        let file = self
+            .answers
+            .kernel
+            .files
+            .get(inode)
+            .filter(|_| !transfer.bypasses_pages);
+        let mut question = file.map(|file| file.ask(request.pid(), Some(offset..offset.saturating_add(size.into()))));
         let work = async move {
             if !transfer.has(libc::O_NOATIME) {
                 times.note_read(&client, inode).await;
             }
             if transfer.bypasses_pages {
-                client.read(handle, offset, size).await
-            } else {
-                client.read_pages(handle, offset, size).await
+                return Ok((client.read(handle, offset, size).await?, None));
             }
+            let data = client.read_pages(handle, offset, size).await?;
+            // A short read tells the kernel where the file ends, and it believes only the first one.
+            if let Some(question) = question.as_mut().filter(|_| data.len() < size as usize) {
+                while data.is_empty() && question.follows_a_read() {
+                    tokio::time::sleep(READ_PAUSE).await;
+                }
+                question.length_bytes = Some(offset + data.len() as u64);
+            }
+            Ok((data, question))
         };
         self.requests.serve(subject, work, move |result| match result {
-            Ok(data) => {
+            Ok((data, _question)) => {
                 Count::ReadBytes.add(data.len() as u64);
                 reply.data(&data);
             }
@@ -66,6 +84,18 @@ impl Handlers {
         let caller = self.answers.ids.caller(request);
         let ends_capability = privileged.ends_capability(handle);
         let subject = Subject::changing(request, Operation::Write, inode).of_bytes(data.len() as u32);
+        let (kernel, end) = (
+            Arc::clone(&self.answers.kernel),
+            offset.saturating_add(data.len() as u64),
+        );
+        let file = kernel
+            .files
+            .get(inode)
+            .filter(|_| !is_mapped)
+            .inspect(|file| file.extend(end));
+        let writing = file
+            .filter(|_| !transfer.bypasses_pages)
+            .map(|file| file.write(offset..end, rustix::param::page_size() as u64));
         let work = async move {
             if drops_privileges {
                 privileged.clear(&client, inode, (caller, subject.thread())).await?;
@@ -81,6 +111,10 @@ impl Handlers {
             } else {
                 client.write_at(handle, offset, data).await?
             };
+            if let Some((file, bytes)) = writing.as_ref().and_then(|writing| writing.reread(subject.thread())) {
+                kernel.drop_around_write((inode, file), bytes).await;
+            }
+            drop(writing);
             if let Some(scope) = transfer.sync() {
                 client.fsync(handle, scope).await?;
             }
@@ -161,6 +195,9 @@ impl Handlers {
         let caller = self.answers.ids.caller(request);
         let drops_privileges = caller.uid != 0 && privileged.contains(inode);
         let subject = Subject::changing(request, Operation::Fallocate, inode);
+        if let Some(file) = self.answers.kernel.files.get(inode).filter(|_| !keeps_size) {
+            file.extend(range.0.saturating_add(range.1));
+        }
         let work = async move {
             if drops_privileges {
                 privileged.clear(&client, inode, (caller, subject.thread())).await?;

@@ -98,8 +98,7 @@ impl Handlers {
                 let (now, mut longest) = (Instant::now(), Duration::ZERO);
                 for entry in listing.entries() {
                     let (name, attributes) = (&entry.name, &entry.attributes);
-                    answers.client.shows(attributes);
-                    answers.privileged.note(attributes);
+
                     // The program is about to look at the entries.
                     let ttl = if answers.client.is_being_written(attributes.inode) {
                         Duration::ZERO
@@ -107,17 +106,28 @@ impl Handlers {
                         may_keep(&answers.client, &mut showing, Some((inode, name)), attributes)
                     };
                     longest = longest.max(ttl);
+                    // The entries may be from an earlier request, and the kernel would take an old length even without keeping it.
+                    let attr = if ttl.is_zero() {
+                        convert::withheld_attr(attributes)
+                    } else {
+                        answers.client.shows(attributes);
+                        answers.privileged.note(attributes);
+                        answers.wal.note(name, attributes.inode);
+                        answers.ids.attr(attributes)
+                    };
                     if reply.add(
                         INodeNo(attributes.inode.get()),
                         entry.cookie,
                         OsStr::from_bytes(name.as_bytes()),
                         &ttl,
-                        &answers.ids.attr(attributes),
+                        &attr,
                         GENERATION,
                     ) {
                         break;
                     }
-                    answers.names.lock().show(now, (inode, name), attributes.inode);
+                    if !ttl.is_zero() {
+                        answers.names.lock().show(now, (inode, name), attributes.inode);
+                    }
                 }
                 if offset > 0 && !longest.is_zero() {
                     answers.directories.note_listed(inode, longest);

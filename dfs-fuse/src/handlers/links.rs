@@ -39,14 +39,17 @@ impl Handlers {
         }
         Count::CacheMisses.add(1);
         let (recent, asked) = (Arc::clone(self.requests.recent()), self.requests.recent().now());
-        let (answers, wanted) = (self.answers.clone(), name.clone());
+        let (answers, shared, wanted) = (self.answers.clone(), self.answers.clone(), name.clone());
+        let lookup = answers.kernel.look_up();
         let work = async move {
             let attributes = client.lookup(parent, &wanted).await?;
+            shared.drop_outdated_pages(&attributes).await;
             recent.remember(subject.thread(), &attributes, asked);
             Ok(attributes)
         };
         self.requests.serve(subject, work, move |found| {
             answers.found(reply, subject.thread(), (parent, &name), found);
+            drop(lookup);
         });
     }
 
@@ -128,32 +131,40 @@ impl Handlers {
         let (client, answers) = (self.client.clone(), self.answers.clone());
         let caller = self.answers.ids.caller(request);
         let subject = Subject::changing(request, Operation::Link, inode);
-        let names = Arc::clone(&answers.names);
+        let (shared, asked) = (answers.clone(), self.requests.recent().now());
         let work = async move {
             let name = name?;
             let attributes = client.link(caller, inode, parent, &name).await?;
-            names.lock().show(Instant::now(), (parent, &name), inode);
-            Ok(attributes)
+            shared.names.lock().show(Instant::now(), (parent, &name), inode);
+            Ok(shared.forced(attributes, subject.thread(), asked).await)
         };
         self.requests.serve(subject, work, move |result| match result {
-            Ok(attributes) => answers.entry_once(reply, &attributes),
+            Ok((attributes, _forcing)) => answers.entry_once(reply, &attributes),
             Err(errno) => reply.error(errno),
         });
     }
 
     pub(crate) fn unlink(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
-        let (client, caller) = (self.client.clone(), self.answers.ids.caller(request));
+        let (answers, requester) = (self.answers.clone(), self.requester(request));
         let subject = Subject::changing(request, Operation::Unlink, parent);
         self.forget_name(parent, &name);
-        let work = async move { client.unlink(caller, parent, &name?).await };
+        let work = async move {
+            let name = name?;
+            let remove = |caller| answers.client.unlink(caller, parent, &name);
+            answers.remove(requester, (parent, &name), remove).await
+        };
         self.serve_empty(subject, reply, work);
     }
 
     pub(crate) fn rmdir(&self, request: &Request, (parent, name): RequestedPlace, reply: ReplyEmpty) {
-        let (client, caller) = (self.client.clone(), self.answers.ids.caller(request));
+        let (answers, requester) = (self.answers.clone(), self.requester(request));
         let subject = Subject::changing(request, Operation::Rmdir, parent);
         self.forget_name(parent, &name);
-        let work = async move { client.rmdir(caller, parent, &name?).await };
+        let work = async move {
+            let name = name?;
+            let remove = |caller| answers.client.rmdir(caller, parent, &name);
+            answers.remove(requester, (parent, &name), remove).await
+        };
         self.serve_empty(subject, reply, work);
     }
 
@@ -171,15 +182,18 @@ impl Handlers {
         flags: RenameFlags,
         reply: ReplyEmpty,
     ) {
-        let (client, caller) = (self.client.clone(), self.answers.ids.caller(request));
+        let (answers, requester) = (self.answers.clone(), self.requester(request));
         let subject = Subject::changing(request, Operation::Rename, parent);
         let names = Arc::clone(&self.answers.names);
         names.lock().looked_up(subject.thread());
         self.serve_empty(subject, reply, async move {
             let (mode, name, new_name) = (convert::rename_mode(flags)?, name?, new_name?);
-            client
-                .rename(caller, parent, &name, new_parent, &new_name, mode)
-                .await?;
+            let rename = |caller| {
+                answers
+                    .client
+                    .rename(caller, parent, &name, new_parent, &new_name, mode)
+            };
+            answers.remove(requester, (parent, &name), rename).await?;
             let (from, to) = ((parent, &name), (new_parent, &new_name));
             names.lock().renamed(Instant::now(), from, to, mode);
             Ok(())

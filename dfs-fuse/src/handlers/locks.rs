@@ -1,5 +1,7 @@
 //! Locks of files and of their ranges.
 
+use std::sync::Arc;
+
 use dfs_client::LockWait;
 use dfs_common::{FileHandleId, InodeId};
 use fuser::{Errno, ReplyEmpty, ReplyLock, Request};
@@ -52,6 +54,13 @@ impl Handlers {
             let work = async move { client.unlock(handle, (call.family, lock.owner), lock.range).await };
             return self.requests.serve(subject, work, answer);
         };
+        if self.answers.wal.is_connection(inode, (lock.range, kind)) {
+            let wal = Arc::clone(&self.answers.wal);
+            return self.requests.serve_wait(subject, answer, move |stop| async move {
+                wal.connect(&client, (inode, handle), (lock.owner, process), &stop)
+                    .await
+            });
+        }
         let wait = match on_conflict {
             OnConflict::Wait => call.wait,
             OnConflict::Fail => LockWait::Never,

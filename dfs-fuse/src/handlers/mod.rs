@@ -3,6 +3,7 @@
 //! A handler never blocks its FUSE thread. It answers at once if the client needs no other machine
 //! for the answer, and otherwise leaves that to a task.
 
+mod access;
 mod answers;
 mod attributes;
 mod data;
@@ -13,18 +14,22 @@ mod open;
 mod xattrs;
 
 use std::future::Future;
+use std::sync::Arc;
 
 use dfs_client::Client;
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::{InodeId, Result, ValidName};
-use fuser::{ReplyEmpty, ReplyEntry};
+use fuser::{ReplyEmpty, ReplyEntry, Request};
 use tokio::runtime::Handle;
 
 use crate::access_times::AccessTimes;
 use crate::capabilities::AccessLists;
+use crate::convert;
 use crate::ids::Ids;
+use crate::kernel::Kernel;
 use crate::requests::{Requests, Subject};
 
+use access::Requester;
 use answers::Answers;
 pub(crate) use answers::Asker;
 
@@ -38,18 +43,32 @@ pub(crate) struct Handlers {
 }
 
 impl Handlers {
-    pub(crate) fn new(client: Client, runtime: Handle, lists: AccessLists, times: AccessTimes) -> Self {
+    pub(crate) fn new(
+        client: Client,
+        runtime: Handle,
+        kernel: Arc<Kernel>,
+        lists: AccessLists,
+        times: AccessTimes,
+    ) -> Self {
         Self {
             lists,
             times,
-            answers: Answers::new(client.clone()),
+            requests: Requests::new(runtime, Arc::clone(&kernel.recent)),
+            answers: Answers::new(client.clone(), kernel),
             client,
-            requests: Requests::new(runtime),
         }
     }
 
     pub(crate) const fn ids(&self) -> &Ids {
         &self.answers.ids
+    }
+
+    fn requester(&self, request: &Request) -> Requester {
+        Requester {
+            local: convert::caller(request),
+            thread: request.pid(),
+            lists: self.lists,
+        }
     }
 
     /// Serves a request that is answered with a directory entry for the kernel's cache.

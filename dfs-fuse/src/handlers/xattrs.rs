@@ -12,7 +12,7 @@ use crate::{convert, groups};
 impl Handlers {
     /// Whether extended attributes of this name exist here.
     fn has_xattr(&self, name: &[u8]) -> bool {
-        convert::is_stored(name) && (self.lists == AccessLists::Obeyed || !convert::is_acl(name))
+        convert::is_stored(name) && (self.lists != AccessLists::Absent || !convert::is_acl(name))
     }
 
     pub(crate) fn setxattr(
@@ -28,7 +28,7 @@ impl Handlers {
         }
         let (client, name, value) = (self.client.clone(), name.to_vec(), value.to_vec());
         let mut caller = self.answers.ids.caller(request);
-        let ids = self.answers.ids.clone();
+        let (ids, lists) = (self.answers.ids.clone(), self.lists);
         let subject = Subject::changing(request, Operation::Setxattr, inode);
         self.serve_empty(subject, reply, async move {
             let mode = convert::xattr_mode(flags)?;
@@ -44,7 +44,12 @@ impl Handlers {
             } else {
                 value
             };
-            client.set_xattr(caller, inode, &name, &value, mode).await
+            client.set_xattr(caller, inode, &name, &value, mode).await?;
+            // A list changes the mode, which a kernel that does not obey lists does not expect.
+            if lists == AccessLists::Passed && convert::is_acl(&name) {
+                client.forgotten_by_kernel(inode).await;
+            }
+            Ok(())
         });
     }
 
@@ -77,7 +82,7 @@ impl Handlers {
         let (caller, lists) = (request.uid(), self.lists);
         let work = async move {
             let mut names = client.list_xattr(inode).await?;
-            let is_shown = |name: &[u8]| lists == AccessLists::Obeyed || !convert::is_acl(name);
+            let is_shown = |name: &[u8]| lists != AccessLists::Absent || !convert::is_acl(name);
             names.retain(|name| convert::is_listed_to(caller, name) && is_shown(name));
             Ok(names.into_iter().flat_map(|name| name.into_iter().chain([0])).collect())
         };

@@ -6,7 +6,7 @@ use dfs_common::wire::meta::{Heartbeat, KeepAlive, KeepAliveAnswer, MetaResponse
 use dfs_common::{ChainId, Epoch, Incarnation, InodeId, NodeName, Result, SessionId, StorageId};
 use tokio::sync::oneshot;
 
-use super::leader::{Heard, Revision, SoftStatus};
+use super::leader::{Bystanders, Heard, Revision, SoftStatus};
 
 /// Requests that may wait for the owner. It answers each within microseconds, so a full queue means
 /// that the owner is stuck.
@@ -18,6 +18,8 @@ pub(super) struct Purgeable {
     pub(super) ready: Vec<InodeId>,
     /// Inodes that wait for reports of sessions or for heartbeats of storage nodes.
     pub(super) undecided: BTreeSet<InodeId>,
+    /// Silent sessions that can have opened only what this leader has told them about.
+    pub(super) silent: BTreeSet<SessionId>,
 }
 
 /// Requests to the owner. If the owner drops the reply channel, the caller gets `NotLeader`.
@@ -48,7 +50,9 @@ pub(super) enum Ask {
     Sessions(oneshot::Sender<BTreeMap<SessionId, Heard>>),
     /// Which of these unlinked inodes can be purged: no live session can have them open, and no
     /// storage node serves an ended session that had.
-    Purgeable(Vec<InodeId>, oneshot::Sender<Purgeable>),
+    Purgeable(Vec<InodeId>, Bystanders, oneshot::Sender<Purgeable>),
+    /// For each of these files, the sessions that may have it open.
+    Openers(Vec<InodeId>, oneshot::Sender<Vec<Vec<SessionId>>>),
     /// Whether every storage node knows all sessions that had ended at the first call. The first
     /// call passes `None`; its answer contains the revision for the following calls.
     Fenced(Option<Revision>, oneshot::Sender<(Revision, bool)>),

@@ -27,6 +27,7 @@ const fn purpose(request: &MetaRequest) -> &'static str {
         MetaRequest::LocksWanted { .. } | MetaRequest::AwaitedLock(_) => "lock files",
         MetaRequest::WriteLease(_) | MetaRequest::Allow(_) => "write to files",
         MetaRequest::Running { .. } => "run programs",
+        MetaRequest::CallBack(_) | MetaRequest::CallbackDone(_) => "share files",
         MetaRequest::Read { .. } | MetaRequest::Recalls(_) | MetaRequest::Leased(_) => "read the namespace",
         _ => "read the cluster's status",
     }
@@ -44,6 +45,8 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::Recalls(_)
             | MetaRequest::Leased(_)
             | MetaRequest::WriteLease(_)
+            | MetaRequest::CallBack(_)
+            | MetaRequest::CallbackDone(_)
             | MetaRequest::LocksWanted { .. }
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Running { .. }
@@ -79,6 +82,8 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Recalls(_)
             | MetaRequest::Leased(_)
             | MetaRequest::WriteLease(_)
+            | MetaRequest::CallBack(_)
+            | MetaRequest::CallbackDone(_)
             | MetaRequest::Running { .. }
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Capability { .. }

@@ -13,7 +13,7 @@ use dfs_common::wire::meta::{ChangeRequest, LEADER_CONFIRMED_MS};
 use dfs_common::wire::namespace::{
     Attributes, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, StatFs,
 };
-use dfs_common::{InodeId, Result, SessionId, UserId, ValidName};
+use dfs_common::{InodeId, Result, SessionId, UserId, ValidName, VolumeId};
 use dfs_lease::{Access, Claim, LeaseTable, ReadMark, ToWrite};
 use dfs_namespace::Obstacle;
 use dfs_namespace::command::{CommandKind, Outcome};
@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::ask::Ask;
 use super::clock::Moment;
 use super::request_error::RequestError;
 use super::sessions::{self, Mount};
@@ -109,7 +110,7 @@ impl Shared {
     }
 
     /// Runs `work` on the lease table of the present term.
-    fn leases<T>(&self, work: impl FnOnce(&mut LeaseTable, u64) -> T) -> Result<T> {
+    pub(super) fn leases<T>(&self, work: impl FnOnce(&mut LeaseTable, u64) -> T) -> Result<T> {
         let leadership = *self.consensus.leadership().borrow();
         if !leadership.is_self {
             return Err(not_leader());
@@ -247,7 +248,7 @@ impl Shared {
         }
     }
 
-    fn user_of(&self, session: SessionId) -> Option<UserId> {
+    pub(super) fn user_of(&self, session: SessionId) -> Option<UserId> {
         self.state.owner_of(session).ok().flatten().and_then(UserId::of)
     }
 
@@ -349,19 +350,47 @@ impl Shared {
                 }
             })
             .await?;
+        let Some((number, after_silence)) = granted else {
+            return Ok(None);
+        };
         let known = &request.wanted[..request.wanted.len().min(PRESENT_MAX)];
-        Ok(granted.map(|(number, after_silence)| WriteGrant {
+        Ok(Some(WriteGrant {
             number,
             after_silence,
             present: self.present(request.session, known),
+            open_elsewhere: self.open_elsewhere(request.session, &request.wanted).await?,
         }))
+    }
+
+    /// Those of these files that other mounts may have open. To be asked after their leases were
+    /// recalled: a mount reports an open file before it gives up its last right to it.
+    async fn open_elsewhere(&self, by: SessionId, files: &[InodeId]) -> Result<Vec<InodeId>> {
+        if self.leases(|table, _| table.is_alone(by))? {
+            return Ok(Vec::new());
+        }
+        let openers = self.ask(|reply| Ask::Openers(files.to_vec(), reply)).await?;
+        let shared = files.iter().zip(openers);
+        let shared = shared.filter(|(_, openers)| openers.iter().any(|&session| session != by));
+        Ok(shared.map(|(&inode, _)| inode).collect())
+    }
+
+    /// Notes in which volumes the session may open files from now on.
+    pub(super) fn note_volumes<'a>(&self, session: SessionId, shown: impl IntoIterator<Item = &'a Attributes>) {
+        let files = shown.into_iter().filter(|it| it.kind == FileKind::Regular);
+        let mut volumes = files
+            .map(|file| file.volume)
+            .filter(|&volume| volume != VolumeId::DEFAULT)
+            .peekable();
+        if volumes.peek().is_some() {
+            let _ = self.leases(|table, _| table.note_volumes(session, volumes));
+        }
     }
 
     /// Makes a change of the namespace.
     pub(super) async fn change(self: &Arc<Self>, change: ChangeRequest, until: Instant) -> Result<Made> {
         let (session, op) = (change.session, change.op.clone());
         let mut affected: Vec<InodeId> = op.parents().chain(op.subject()).collect();
-        if removes_names(&op) {
+        if op.removes_names() {
             affected.extend(self.named(session, &op, until).await?);
         }
         let mut claimed = affected.clone();
@@ -372,8 +401,9 @@ impl Shared {
         {
             claimed.extend(self.state.above(*inode)?.filter(|above| above != inode));
         }
-        let command = CommandKind::Change(change);
-        let (outcome, since) = match self.propose_claimed(command, session, &claimed, until).await? {
+        let command = CommandKind::CheckedChange(change);
+        let before = self.reading()?;
+        let (outcome, mut since) = match self.propose_claimed(command, session, &claimed, until).await? {
             (Outcome::Change(outcome), since) => (outcome, since),
             (other, _) => return Err(unexpected(&other)),
         };
@@ -388,8 +418,14 @@ impl Shared {
                 drop(self.claim(session, Access::Change, &late, until).await?);
                 affected.extend(late);
             }
-            if let NamespaceChange::Entry { attributes, .. } = made {
+            if let NamespaceChange::Entry {
+                attributes, created, ..
+            } = made
+            {
                 affected.push(attributes.inode);
+                self.note_volumes(session, [attributes]);
+                // A new file is leased even if its directory is busy, so that its open needs no report.
+                since = since.or(created.then_some(before));
             }
         }
         Ok(Made {
@@ -530,13 +566,6 @@ fn inode_of(answer: &Result<NamespaceAnswer>) -> Option<InodeId> {
         Ok(NamespaceAnswer::Attributes(attributes)) => Some(attributes.inode),
         _ => None,
     }
-}
-
-const fn removes_names(op: &NamespaceOp) -> bool {
-    matches!(
-        op,
-        NamespaceOp::Unlink { .. } | NamespaceOp::Rmdir { .. } | NamespaceOp::Rename { .. }
-    )
 }
 
 /// The inode that lost a name by this change.

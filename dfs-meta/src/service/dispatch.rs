@@ -115,6 +115,8 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::AwaitedLock(awaited) => namespace::awaited_lock(shared, &awaited, time).await,
         MetaRequest::Recalls(question) => shared.recalls(question, time).await.map(MetaResponse::Recalls),
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
+        MetaRequest::CallBack(request) => shared.call_back(request, time).await.map(MetaResponse::CalledBack),
+        MetaRequest::CallbackDone(done) => shared.callback_done(&done).map(|()| MetaResponse::Administered),
         MetaRequest::Leases(path) => shared.leases_at(&path).map(MetaResponse::Leases),
         MetaRequest::Allow(request) => volumes::allow(shared, request, time).await,
         MetaRequest::SetVolume { directory, change } => volumes::set(shared, peer, (directory, change), time).await,

@@ -30,6 +30,8 @@ pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
         MetaRequest::Reserve { .. }
         | MetaRequest::Release(_)
         | MetaRequest::WriteLease(_)
+        | MetaRequest::CallBack(_)
+        | MetaRequest::CallbackDone(_)
         | MetaRequest::AwaitedLock(_)
         | MetaRequest::Hold(_)
         | MetaRequest::Running { .. } => MetadataRequest::Lease,

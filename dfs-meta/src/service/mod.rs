@@ -7,6 +7,7 @@ mod assembly;
 mod audit;
 mod authorize;
 mod caching;
+mod callbacks;
 mod certificates;
 mod chains;
 mod clock;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{
-    AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, MAX_BEHIND, MAX_CHANGES_TOGETHER, MetaResponse,
-    RESERVED_INODES, Run,
+    AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, HeldChange, MAX_BEHIND, MAX_CHANGES_TOGETHER,
+    MetaResponse, RESERVED_INODES, Run,
 };
-use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, READS_MAX, SetAccess};
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, NamespaceRead, READS_MAX, SetAccess};
 use dfs_common::{ErrorCode, Hold, InodeId, MetaId, Reason, Result, SessionId, UserId};
 use dfs_lease::ReadMark;
 use dfs_namespace::command::{CommandKind, Outcome};
@@ -185,18 +185,21 @@ pub(super) async fn leased(shared: &Arc<Shared>, request: LeasedRequest, time: D
 
 pub(super) async fn change_several(
     shared: &Arc<Shared>,
-    changes: Vec<ChangeRequest>,
+    changes: Vec<HeldChange>,
     time: Duration,
 ) -> Result<MetaResponse> {
-    let session = changes.first().map(|change| change.session);
-    if changes.len() > MAX_CHANGES_TOGETHER || changes.iter().any(|change| Some(change.session) != session) {
+    let session = changes.first().map(|change| change.request.session);
+    if changes.len() > MAX_CHANGES_TOGETHER || changes.iter().any(|change| Some(change.request.session) != session) {
         return Err(Refusal::Changes(changes.len()).into());
     }
     let affected: Vec<InodeId> = changes
         .iter()
-        .flat_map(|change| change.op.parents().chain(change.op.subject()))
+        .flat_map(|HeldChange { request, premise }| {
+            let named = premise.versions().iter().map(|version| version.inode);
+            request.op.parents().chain(request.op.subject()).chain(named)
+        })
         .collect();
-    let (command, by) = (CommandKind::Changes(changes), session.unwrap_or(SessionId::SYSTEM));
+    let (command, by) = (CommandKind::HeldChanges(changes), session.unwrap_or(SessionId::SYSTEM));
     match shared
         .propose_claimed(command, by, &affected, Instant::now() + time)
         .await?
@@ -266,6 +269,16 @@ fn is_long(shared: &Shared, session: SessionId, reads: &[NamespaceRead]) -> Resu
     Ok(shared.state.owner_of(session)?.and_then(UserId::of).is_some())
 }
 
+/// The attributes in an answer.
+fn described(answer: &NamespaceAnswer) -> impl Iterator<Item = &Attributes> {
+    let (one, listed) = match answer {
+        NamespaceAnswer::Attributes(attributes) => (Some(attributes), [].iter()),
+        NamespaceAnswer::Directory { entries, .. } => (None, entries.iter()),
+        _ => (None, [].iter()),
+    };
+    one.into_iter().chain(listed.map(|entry| &entry.attributes))
+}
+
 /// Answers questions from one state. The mark is for leases on what the answers describe.
 async fn read_marked(
     shared: &Arc<Shared>,
@@ -303,6 +316,7 @@ async fn read_marked(
                     continue;
                 }
                 shared.mark_written(session, &mut answers)?;
+                shared.note_volumes(session, answers.iter().flatten().flat_map(described));
                 shared.denials.reads(session, reads, &answers);
                 return Ok((answers, since));
             }

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
 use super::ask::{Ask, Purgeable};
-use super::leader::{Fence, Leader, Leases, Moves, Quorum, Sessions, Trusted, stat_fs};
+use super::leader::{Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Trusted, stat_fs};
 use super::shared::{Applied, Shared};
 use super::tasks::Task;
 use dfs_chain::complete_reports;
@@ -284,8 +284,11 @@ impl Term {
             Ask::Sessions(reply) => {
                 let _ = reply.send(self.leader.sessions.heard(now));
             }
-            Ask::Purgeable(orphans, reply) => {
-                let _ = reply.send(self.purgeable(shared, routing, &orphans));
+            Ask::Purgeable(orphans, bystanders, reply) => {
+                let _ = reply.send(self.purgeable(shared, routing, &orphans, &bystanders));
+            }
+            Ask::Openers(files, reply) => {
+                let _ = reply.send(files.iter().map(|&file| self.leader.sessions.openers(file)).collect());
             }
             Ask::Fenced(since, reply) => {
                 if self.list_sessions(shared).is_err() {
@@ -320,9 +323,18 @@ impl Term {
         })
     }
 
-    fn purgeable(&mut self, shared: &Shared, routing: &RoutingTable, orphans: &[InodeId]) -> Purgeable {
+    fn purgeable(
+        &mut self,
+        shared: &Shared,
+        routing: &RoutingTable,
+        orphans: &[InodeId],
+        bystanders: &Bystanders,
+    ) -> Purgeable {
         let now = shared.clock.now();
-        let unused = self.leader.sessions.purgeable(now, orphans);
+        let mut unused = self.leader.sessions.purgeable(now, orphans);
+        unused.extend(self.leader.sessions.purgeable_despite(now, bystanders));
+        unused.sort_unstable();
+        unused.dedup();
         let serving = self.leader.leases.may_serve(now, routing);
         let ready = match self.list_sessions(shared) {
             Ok(()) => self.leader.fence.purgeable(&unused, &serving),
@@ -333,7 +345,12 @@ impl Term {
         for inode in &ready {
             undecided.remove(inode);
         }
-        Purgeable { ready, undecided }
+        let silent = self.leader.sessions.silent(now);
+        Purgeable {
+            ready,
+            undecided,
+            silent,
+        }
     }
 
     fn heartbeat(

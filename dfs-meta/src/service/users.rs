@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::callback::CallbackKind;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse};
 use dfs_common::{Capability, ErrorCode, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
@@ -58,12 +59,14 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         | MetaRequest::Report { session, .. }
         | MetaRequest::Capability { session, .. } => Some(*session),
         MetaRequest::KeepAlive(message) => Some(message.session),
-        MetaRequest::Changes(changes) => changes.first().map(|change| change.session),
+        MetaRequest::Changes(changes) => changes.first().map(|change| change.request.session),
         MetaRequest::Release(hold) | MetaRequest::Wanted { hold, .. } => Some(hold.session),
         MetaRequest::Hold(request) => Some(request.hold.session),
         MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => Some(change.session),
         MetaRequest::Recalls(question) => Some(question.session),
         MetaRequest::WriteLease(request) => Some(request.session),
+        MetaRequest::CallBack(request) => Some(request.session),
+        MetaRequest::CallbackDone(done) => Some(done.session),
         MetaRequest::AwaitedLock(awaited) => Some(awaited.lock.owner.session),
         _ => None,
     }
@@ -77,7 +80,7 @@ pub(super) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
         return Ok(());
     };
     if let MetaRequest::Changes(changes) = request
-        && changes.iter().any(|change| change.session != session)
+        && changes.iter().any(|change| change.request.session != session)
     {
         return Err(Refusal::Several.into());
     }
@@ -102,6 +105,13 @@ pub(super) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
         MetaRequest::WriteLease(lease) => {
             check_count(lease.wanted.len())?;
             need(shared, session, &lease.wanted, |it| it.write, until).await
+        }
+        MetaRequest::CallBack(call) => {
+            let may: fn(&Capability) -> bool = match call.kind {
+                CallbackKind::DropPages { .. } => |it| it.write,
+                CallbackKind::FinishCloses => |it| it.read || it.write,
+            };
+            need(shared, session, &[call.inode], may, until).await
         }
         // Otherwise anybody could reserve the room of every volume.
         MetaRequest::Allow(AllowanceRequest { file: Some(file), .. }) => {

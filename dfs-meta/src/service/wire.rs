@@ -71,6 +71,7 @@ impl Service for Requests {
             MetaRequest::WriteLease(request) if !request.wanted.is_empty() => (Class::Short, 0),
             MetaRequest::Read { .. }
             | MetaRequest::Leased(_)
+            | MetaRequest::CallBack(_)
             | MetaRequest::Capability { .. }
             | MetaRequest::Allow(_)
             | MetaRequest::Opens { .. }

@@ -1,10 +1,17 @@
 //! Who uses an inode.
 
-use dfs_common::{InodeId, SessionId};
+use dfs_common::{InodeId, SessionId, VolumeId};
 
 use super::LeaseTable;
 
 impl LeaseTable {
+    /// Whether no other mount is connected.
+    #[must_use]
+    pub fn is_alone(&self, session: SessionId) -> bool {
+        let mut all = self.unheard.iter().chain(self.sessions.keys());
+        all.all(|&other| other == session)
+    }
+
     /// The sessions that have leases on an inode, and whether they may buffer writes to it.
     pub fn users(&mut self, inode: InodeId) -> Vec<(SessionId, bool)> {
         let Some(leased) = self.inodes.get_mut(&inode) else {
@@ -14,6 +21,17 @@ impl LeaseTable {
         let writer = leased.writer.map(|writer| (writer.session, true));
         let readers = leased.leases.iter().map(|lease| (lease.session, false));
         readers.chain(writer).collect()
+    }
+
+    /// The session is told about files in these volumes, and may open them.
+    pub fn note_volumes(&mut self, session: SessionId, volumes: impl IntoIterator<Item = VolumeId>) {
+        self.volumes.entry(session).or_default().extend(volumes);
+    }
+
+    /// Whether the session was told about a file in this volume, in this term.
+    #[must_use]
+    pub fn has_used(&self, session: SessionId, volume: VolumeId) -> bool {
+        self.volumes.get(&session).is_some_and(|used| used.contains(&volume))
     }
 
     /// How many inodes sessions may cache or write to.

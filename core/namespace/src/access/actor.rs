@@ -48,10 +48,14 @@ impl Actor {
         self.map.as_ref().is_some_and(|map| !map.uids.0.is_empty())
     }
 
+    /// Whether this is the granted root of a mapped host.
+    pub(crate) fn is_root(&self, uid: u32) -> bool {
+        self.map.as_ref().and_then(|map| map.uids.to_cluster(0)) == Some(uid)
+    }
+
     /// Whether this caller on a mapped host is neither that owner nor the host's granted root.
     pub(crate) fn is_neighbour(&self, caller: Caller, owner: u32) -> bool {
-        let root = self.map.as_ref().and_then(|map| map.uids.to_cluster(0));
-        self.is_many() && self.is(owner) && caller.uid != owner && Some(caller.uid) != root
+        self.is_many() && self.is(owner) && caller.uid != owner && !self.is_root(caller.uid)
     }
 
     /// Whether it has the powers of root over the files of this owner.

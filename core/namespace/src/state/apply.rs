@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use dfs_common::wire::meta::Premise;
 use dfs_common::{ErrorCode, RoutingTable};
 
 use super::applier::{Applier, Ask};
+use super::changes::Condition;
 use super::machine::State;
 use crate::command::{Command, CommandKind, Outcome};
 use crate::obstacle::OpError;
@@ -83,8 +85,13 @@ impl<S: Store> Applier<'_, S> {
         self.rows.begin_command();
         let outcome = self.execute(kind, ask)?;
         // Changes of sessions are accounted for where they are made.
-        if !matches!(kind, CommandKind::Change(_) | CommandKind::Changes(_))
-            && let Err(OpError::Store(error)) = volumes::account(&mut self.rows, &self.counters, Cause::System)
+        if !matches!(
+            kind,
+            CommandKind::Change(_)
+                | CommandKind::CheckedChange(_)
+                | CommandKind::Changes(_)
+                | CommandKind::HeldChanges(_)
+        ) && let Err(OpError::Store(error)) = volumes::account(&mut self.rows, &self.counters, Cause::System)
         {
             return Err(error);
         }
@@ -127,8 +134,10 @@ impl<S: Store> Applier<'_, S> {
             }
             CommandKind::ChangeVolume { directory, change } => self.change_volume(*directory, *change),
             CommandKind::ChangePrincipals { change, secret } => self.change_principals(change, *secret, time),
-            CommandKind::Change(request) => self.change(request, time).map(Outcome::from),
-            CommandKind::Changes(requests) => self.changes(requests, time),
+            CommandKind::Change(request) => self.change(request, Condition::PLAIN, time).map(Outcome::from),
+            CommandKind::CheckedChange(request) => self.change(request, Condition::Checked, time).map(Outcome::from),
+            CommandKind::Changes(all) => self.changes(all.iter().map(|request| (request, &Premise::Hold)), time),
+            CommandKind::HeldChanges(all) => self.changes(all.iter().map(|it| (&it.request, &it.premise)), time),
             CommandKind::Reserve { session, known, count } => {
                 self.reserve(*session, *known, *count).map(Outcome::Reserved)
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
-use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_IN_FLIGHT, Reservation, Shown};
+use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_IN_FLIGHT, Premise, Reservation, Shown};
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{Error, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, SessionId, Timestamp};
 
@@ -11,13 +11,14 @@ use super::applier::Applier;
 use super::refusal::Refusal;
 use super::rows::SessionRow;
 use super::tokens;
-use crate::change;
+
 use crate::command::Outcome;
 use crate::context::Context;
 use crate::obstacle::{Obstacle, OpError};
 use crate::rows::HoldRow;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::is_valid;
+use crate::{change, conditions};
 
 /// Most inode numbers in one reservation. If one command could take all, the last number would be
 /// given out again and again.
@@ -29,6 +30,19 @@ type Answer = Result<NamespaceChange, Error>;
 /// A mount reports when it made a change. That time may differ from the leader's clock by this
 /// much.
 const CLOCK_TRUST: Duration = Duration::from_mins(1);
+
+/// What a change depends on, besides the rules of its operation.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Condition<'a> {
+    /// If it was made under a hold that has ended, this must be true.
+    Premise(&'a Premise),
+    /// Its caller is checked against the inodes as they are now.
+    Checked,
+}
+
+impl Condition<'_> {
+    pub(super) const PLAIN: Self = Self::Premise(&Premise::Hold);
+}
 
 /// The result of a change.
 pub(super) enum Done {
@@ -48,13 +62,20 @@ impl From<Done> for Outcome {
 impl<S: Store> Applier<'_, S> {
     /// An obstacle or a pause may stop the changes halfway. When the command comes again, those
     /// that were already answered get the same answers.
-    pub(super) fn changes(&mut self, requests: &[ChangeRequest], time: Timestamp) -> Result<Outcome, StoreError> {
-        let mut answers = Vec::with_capacity(requests.len());
-        for request in requests {
+    pub(super) fn changes<'r>(
+        &mut self,
+        requests: impl Iterator<Item = (&'r ChangeRequest, &'r Premise)>,
+        time: Timestamp,
+    ) -> Result<Outcome, StoreError> {
+        let mut answers: Vec<Answer> = Vec::new();
+        for (request, premise) in requests {
             if self.rows.must_pause() {
                 return Ok(Outcome::Paused);
             }
-            match self.change(request, time)? {
+            // A program may have removed a file only because it had made the copy that was refused.
+            let is_unsafe = request.op.removes_names() && answers.iter().any(Result::is_err);
+            let premise = if is_unsafe { &Premise::Hold } else { premise };
+            match self.change(request, Condition::Premise(premise), time)? {
                 Done::Answered(answer) => answers.push(answer),
                 Done::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),
             }
@@ -100,15 +121,19 @@ impl<S: Store> Applier<'_, S> {
         Ok(row.epoch)
     }
 
-    /// Whether a mount made this change to an inode that it held, and has lost that hold since. (A
-    /// new name does no harm: it either exists or not.)
-    fn is_fenced(&self, request: &ChangeRequest) -> Result<bool, StoreError> {
-        match (request.shown, request.hold) {
-            (Some(Shown { inode: None, .. }), Some(epoch)) => {
-                let session = request.session;
-                Ok(!is_valid(&self.rows, Hold { session, epoch })?)
-            }
-            _ => Ok(false),
+    /// Whether a mount made this change to an inode that it held, and has lost both that hold and
+    /// the premise since. (A new name does no harm: it either exists or not.)
+    fn is_fenced(&self, request: &ChangeRequest, condition: Condition<'_>) -> Result<bool, StoreError> {
+        let (Some(Shown { inode: None, .. }), Some(epoch)) = (request.shown, request.hold) else {
+            return Ok(false);
+        };
+        let session = request.session;
+        if is_valid(&self.rows, Hold { session, epoch })? {
+            return Ok(false);
+        }
+        match condition {
+            Condition::Premise(premise) => Ok(!conditions::is_true(&self.rows, self.hasher, request, premise)?),
+            Condition::Checked => Ok(true),
         }
     }
 
@@ -130,7 +155,12 @@ impl<S: Store> Applier<'_, S> {
 
     /// Applies a change exactly once: its answer is committed with its rows, and a retry gets that
     /// answer.
-    pub(super) fn change(&mut self, request: &ChangeRequest, time: Timestamp) -> Result<Done, StoreError> {
+    pub(super) fn change(
+        &mut self,
+        request: &ChangeRequest,
+        condition: Condition<'_>,
+        time: Timestamp,
+    ) -> Result<Done, StoreError> {
         let Some(mut session) = store::get::<SessionRow, _>(&self.rows, &keys::session(request.session))? else {
             return Ok(Done::Answered(Err(Refusal::SessionExpired(request.session).into())));
         };
@@ -146,7 +176,7 @@ impl<S: Store> Applier<'_, S> {
         self.rows.keep();
 
         let before = self.counters;
-        if self.is_fenced(request)? {
+        if self.is_fenced(request, condition)? {
             let answer = Err(Refusal::HoldLost.into());
             self.rows.put(answer_key, store::encode(&answer)?);
             return Ok(Done::Answered(answer));
@@ -170,7 +200,12 @@ impl<S: Store> Applier<'_, S> {
             purged_data: session.purged_data,
             routing: &self.routing,
         };
-        let done = change::change(&mut self.rows, &mut self.counters, self.hasher, context, &request.op);
+        let checked = match condition {
+            Condition::Checked => conditions::check_caller(&self.rows, self.hasher, context, &request.op),
+            Condition::Premise(_) => Ok(context),
+        };
+        let done = checked
+            .and_then(|context| change::change(&mut self.rows, &mut self.counters, self.hasher, context, &request.op));
         let answer = match done {
             Ok(change) => Ok(change),
             Err(OpError::Store(error)) => return Err(error),

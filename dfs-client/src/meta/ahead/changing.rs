@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::MAX_CHANGES_TOGETHER;
+use dfs_common::wire::meta::{MAX_CHANGES_TOGETHER, Premise};
 use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
 use dfs_common::{Hold, Result};
 use tokio::sync::watch;
@@ -66,6 +66,12 @@ impl Ahead {
                 Err(error) => return Attempt::Done(Err(error)),
             }
         }
+        // Who relies on the hold itself must learn that it has ended.
+        let premise = if terms.within.is_none() && terms.hold_lost.is_none() {
+            inner.held.premise(&op)
+        } else {
+            Premise::Hold
+        };
         match inner.held.change(setting, caller, &op) {
             Outcome::NotHere => Attempt::NotHere,
             Outcome::Refused(code) => Attempt::Done(Err(code.into())),
@@ -91,6 +97,7 @@ impl Ahead {
                         caller,
                         op,
                         foreseen: *foreseen,
+                        premise,
                         session: setting.session,
                         hold,
                         hold_lost: terms.hold_lost.clone(),

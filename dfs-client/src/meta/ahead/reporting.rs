@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{ChangeRequest, HeldChange, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse, Premise};
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{Error, ErrorCode, Result};
 use dfs_tasks::contained;
@@ -53,6 +53,10 @@ impl Ahead {
             inner.refusals.record(about, &error);
         }
         inner.untrue += 1;
+        // A program may have removed a file only because it had made the copy that was refused.
+        for later in inner.queue.iter_mut().filter(|later| later.op.removes_names()) {
+            later.premise = Premise::Hold;
+        }
         // Later changes were computed from an outcome that did not happen.
         inner.held.clear();
         drop(inner);
@@ -146,14 +150,17 @@ async fn send(session: &Session, entries: &[Entry]) -> Vec<Result<NamespaceChang
     let changes = turns
         .iter()
         .zip(entries)
-        .map(|(turn, entry)| ChangeRequest {
-            session: id,
-            sequence: turn.number(),
-            answered_below: first.answered_below(),
-            caller: entry.caller,
-            op: entry.op.clone(),
-            hold: Some(entry.hold),
-            shown: Some(entry.foreseen.shown),
+        .map(|(turn, entry)| HeldChange {
+            request: ChangeRequest {
+                session: id,
+                sequence: turn.number(),
+                answered_below: first.answered_below(),
+                caller: entry.caller,
+                op: entry.op.clone(),
+                hold: Some(entry.hold),
+                shown: Some(entry.foreseen.shown),
+            },
+            premise: entry.premise.clone(),
         })
         .collect();
     let request = MetaRequest::Changes(changes);

@@ -5,16 +5,60 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{KEEP_ALIVE_MS, KeepAlive, MetaRequest, MetaResponse};
-use dfs_common::{ErrorCode, Result};
+use dfs_common::{ErrorCode, InodeId, Result, SessionId};
 use dfs_net::wall_clock;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Session;
 use super::life::open_session;
-use crate::meta::reason::unexpected;
+use crate::meta::reason::{Reason, unexpected};
+
+/// How long anything waits for a report of open files. A recall waits too, so this is well below
+/// the lease.
+const REPORT_PATIENCE: Duration = Duration::from_millis(600);
 
 impl Session {
+    /// Waits until the leader knows which of these inodes are open here. From then on, mounts that
+    /// change them call this one back. Without a kernel there is nothing to call it for.
+    pub(crate) async fn report_opens(&self, inodes: &[InodeId]) {
+        let is_unreported = || {
+            let opens = self.opens.lock();
+            inodes.iter().any(|&inode| opens.is_unreported(inode))
+        };
+        let until = Instant::now() + REPORT_PATIENCE;
+        let mut heard = self.heard.subscribe();
+        while self.leases.kernel.get().is_some() && is_unreported() {
+            self.expired.notify_one();
+            if tokio::time::timeout_at(until, heard.changed()).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    pub(crate) async fn report_all_opens(&self) {
+        let unreported = self.opens.lock().unreported();
+        self.report_opens(&unreported).await;
+    }
+
+    /// Waits until the group has confirmed this mount's session, or the mount has a new one.
+    pub(crate) async fn confirmed(&self, deadline: Instant) -> Result<()> {
+        let (mut heard, mut refused) = (self.heard.subscribe(), self.refused.subscribe());
+        let session = self.id();
+        self.expired.notify_one();
+        tokio::select! {
+            biased;
+            _ = heard.changed() => Ok(()),
+            Ok(refused) = refused.wait_for(Option::is_some) => refused.clone().map_or(Ok(()), Err),
+            () = tokio::time::sleep_until(deadline) => Err(Reason::NotRenewed(session).into()),
+        }
+    }
+
+    /// Whether this session, or a later one, was ended although the mount had kept it alive.
+    pub(crate) fn was_evicted(&self, session: SessionId) -> bool {
+        session.0 <= self.evicted.load(Ordering::Acquire)
+    }
+
     /// Keeps the session alive, until `stop`.
     pub(crate) async fn keep_alive(self: Arc<Self>, stop: CancellationToken) {
         let mut ticker = tokio::time::interval(Duration::from_millis(KEEP_ALIVE_MS));
@@ -72,12 +116,12 @@ impl Session {
         match answer {
             Ok(MetaResponse::KeepAlive(answer)) => {
                 life.heard_ms.fetch_max(sent_ms, Ordering::AcqRel);
-                self.heard.send_modify(|count| *count += 1);
                 if answer.send_all {
                     self.opens.lock().start_over();
                 } else {
                     self.opens.lock().reported();
                 }
+                self.heard.send_modify(|count| *count += 1);
                 self.file_clock.learn((asked, wall_clock()), answer.time);
                 self.keys.hear(life.id, answer.keys);
                 self.leader.network.refuse(&answer.notices.revoked);
@@ -96,11 +140,14 @@ impl Session {
 
     async fn start_anew(&self) {
         let old = self.id();
+        if self.is_leased() {
+            self.evicted.store(old.0, Ordering::Release);
+        }
         let deadline = Instant::now() + Duration::from_millis(10 * KEEP_ALIVE_MS);
         match open_session(&self.leader, &self.own, &self.file_clock, deadline).await {
             Ok(life) => {
                 tracing::warn!(
-                    "session {old} of this mount expired; files that were open must be opened again (session {})",
+                    "session {old} of this mount has ended, and with it its locks and unsent writes (session {})",
                     life.id
                 );
                 self.opens.lock().start_over();

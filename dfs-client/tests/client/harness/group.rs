@@ -177,13 +177,21 @@ impl Cluster {
             MetaRequest::WriteLease(request) => Ok(MetaResponse::WriteLease(self.write_lease(request).await)),
             MetaRequest::Recalls(question) => self.recalls(question).await.map(MetaResponse::Recalls),
             MetaRequest::Changes(changes) => {
-                let by = changes[0].session;
+                let by = changes[0].request.session;
                 let affected: Vec<_> = changes
                     .iter()
-                    .flat_map(|change| change.op.parents().chain(change.op.subject()))
+                    .flat_map(|change| {
+                        let named = change.premise.versions().iter().map(|version| version.inode);
+                        change
+                            .request
+                            .op
+                            .parents()
+                            .chain(change.request.op.subject())
+                            .chain(named)
+                    })
                     .collect();
                 match self
-                    .propose_claimed(CommandKind::Changes(changes), by, affected)
+                    .propose_claimed(CommandKind::HeldChanges(changes), by, affected)
                     .await?
                 {
                     Outcome::Changes(answers) => Ok(MetaResponse::Changes(answers)),
@@ -223,6 +231,8 @@ impl Cluster {
                 let wanted = self.wants.1.lock().remove(&session);
                 Ok(MetaResponse::LocksWanted(wanted.unwrap_or_default()))
             }
+            // No mount has a kernel here, so none has anything to drop or to wait for.
+            MetaRequest::CallBack(_) => Ok(MetaResponse::CalledBack(dfs_common::wire::callback::FileUse::Closed)),
             other => panic!("no mount asks for {other:?}"),
         }
     }

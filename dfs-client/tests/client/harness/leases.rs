@@ -99,6 +99,7 @@ impl Cluster {
                         number,
                         after_silence,
                         present: Vec::new(),
+                        open_elsewhere: Vec::new(),
                     })),
                     ToWrite::Refused => Some(None),
                     ToWrite::Later => None,

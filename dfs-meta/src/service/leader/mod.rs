@@ -13,7 +13,7 @@ mod usage;
 pub(super) use fence::{Fence, Revision};
 pub use leases::{Leases, Quorum};
 pub use moves::Moves;
-pub(super) use sessions::{Heard, Sessions};
+pub(super) use sessions::{Bystanders, Heard, Sessions};
 pub(super) use trust::Trusted;
 pub(super) use usage::stat_fs;
 

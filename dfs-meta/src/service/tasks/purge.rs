@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Result, RetryClass, SessionId};
+use dfs_common::{
+    ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Result, RetryClass, SessionId, VolumeId,
+};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -15,6 +17,7 @@ use tracing::{debug, warn};
 
 use super::Task;
 use crate::service::ask::{Ask, Purgeable};
+use crate::service::leader::Bystanders;
 use crate::service::request_error::RequestError;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
@@ -85,6 +88,8 @@ struct Window {
     /// The next value of `after`.
     next: Option<InodeId>,
     awaited: BTreeSet<InodeId>,
+    /// The silent sessions of the last round.
+    silent: BTreeSet<SessionId>,
 }
 
 impl Window {
@@ -121,6 +126,25 @@ impl Task for Purge {
     }
 }
 
+/// Finds the orphans in volumes that none of these sessions has used. Otherwise one laptop that
+/// sleeps would keep everybody's quota occupied until its session ends.
+async fn find_bystanders(shared: &Shared, sessions: BTreeSet<SessionId>, orphans: &[InodeId]) -> Result<Bystanders> {
+    if sessions.is_empty() || orphans.is_empty() {
+        return Ok(Bystanders::default());
+    }
+    let all = orphans.to_vec();
+    let volumes = shared.blocking(move |state| all.iter().map(|&inode| state.volume_of(inode)).collect());
+    let volumes: Vec<Option<VolumeId>> = volumes.await?;
+    // Mounts create files in the default volume without asking.
+    let mut unused: BTreeSet<VolumeId> = volumes.iter().flatten().copied().collect();
+    unused.remove(&VolumeId::DEFAULT);
+    shared.leases(|table, _| unused.retain(|&volume| !sessions.iter().any(|&it| table.has_used(it, volume))))?;
+    let files = orphans.iter().zip(volumes);
+    let files = files.filter(|(_, volume)| volume.is_some_and(|volume| unused.contains(&volume)));
+    let files = files.map(|(&inode, _)| inode).collect();
+    Ok(Bystanders { sessions, files })
+}
+
 /// The orphans that this round can purge.
 async fn find_ready(shared: &Shared, window: &mut Window) -> Result<Vec<InodeId>> {
     let mut orphans = shared.blocking(|state| state.orphans(None, SCAN_MAX)).await?;
@@ -130,8 +154,15 @@ async fn find_ready(shared: &Shared, window: &mut Window) -> Result<Vec<InodeId>
         later = shared.blocking(move |state| state.orphans(after, SCAN_MAX)).await?;
         orphans.extend(&later);
     }
+    let bystanders = find_bystanders(shared, std::mem::take(&mut window.silent), &orphans).await?;
     // An empty list is sent too, so that the owner forgets earlier orphans.
-    let Purgeable { ready, undecided } = shared.ask(|reply| Ask::Purgeable(orphans, reply)).await?;
+    let asked = shared.ask(|reply| Ask::Purgeable(orphans, bystanders, reply));
+    let Purgeable {
+        ready,
+        undecided,
+        silent,
+    } = asked.await?;
+    window.silent = silent;
     window.examined(&later, &undecided);
     Ok(ready)
 }

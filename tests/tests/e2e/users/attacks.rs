@@ -500,8 +500,14 @@ fn hosts_use_only_sessions_of_their_own() {
     };
     for (request, code) in [
         (MetaRequest::Change(change.clone()), ErrorCode::Unauthorized),
-        (MetaRequest::Changes(vec![change.clone()]), ErrorCode::Unauthorized),
-        (MetaRequest::Changes(vec![own, change]), ErrorCode::BadMessage),
+        (
+            MetaRequest::Changes(vec![change.clone().into()]),
+            ErrorCode::Unauthorized,
+        ),
+        (
+            MetaRequest::Changes(vec![own.into(), change.into()]),
+            ErrorCode::BadMessage,
+        ),
         (
             MetaRequest::Reserve {
                 session: others,

@@ -1,0 +1,74 @@
+//! Notifications to the kernel. fuser can send some too, but does not return whether the kernel
+//! knew the inode.
+
+use std::fs::File;
+use std::io::Write;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
+
+use dfs_common::InodeId;
+
+/// `FUSE_NOTIFY_INVAL_INODE` and `FUSE_NOTIFY_STORE`.
+const INVALIDATE_INODE: i32 = 2;
+const STORE: i32 = 4;
+
+/// Both have a `fuse_out_header` and three words.
+const NOTIFICATION_BYTES: u32 = 40;
+
+fn notification(code: i32, data_bytes: u32, inode: InodeId, offset: i64, last_word: [u8; 8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(NOTIFICATION_BYTES as usize);
+    bytes.extend((NOTIFICATION_BYTES + data_bytes).to_ne_bytes());
+    bytes.extend(code.to_ne_bytes());
+    bytes.extend(0_u64.to_ne_bytes());
+    bytes.extend(inode.get().to_ne_bytes());
+    bytes.extend(offset.to_ne_bytes());
+    bytes.extend(last_word);
+    bytes
+}
+
+/// The kernel drops the attributes, and ignores answers to the requests that it has begun. Returns
+/// whether it knew the inode.
+pub(crate) fn drop_attributes(mut device: &File, inode: InodeId) -> bool {
+    let bytes = notification(INVALIDATE_INODE, 0, inode, -1, [0; 8]);
+    device.write_all(&bytes).is_ok()
+}
+
+/// The same, and it writes back and drops the pages of these bytes. This waits for each page that is
+/// being read or written.
+pub(crate) fn drop_pages(mut device: &File, inode: InodeId, range: Range<u64>) {
+    let (Ok(offset), false) = (i64::try_from(range.start), range.is_empty()) else {
+        return;
+    };
+    // A length of 0 means up to the end.
+    let length = i64::try_from(range.end).map_or(0, |end| end - offset);
+    let _ = device.write_all(&notification(INVALIDATE_INODE, 0, inode, offset, length.to_ne_bytes()));
+}
+
+/// Raises the kernel's length of a file to at least this, and changes no content. This waits for the
+/// last page if that is being read or written, but only after the length is set.
+///
+/// FUSE has no notification for a length. A store extends the file before it copies its data, so
+/// this is a store of the last byte whose copy fails. A byte that was copied could replace a newer
+/// one in the kernel's page.
+#[expect(unsafe_code, reason = "safe Rust cannot pass a buffer that is not there")]
+pub(crate) fn extend(device: &File, inode: InodeId, length_bytes: u64) {
+    let Some(offset) = length_bytes.checked_sub(1).and_then(|last| i64::try_from(last).ok()) else {
+        return;
+    };
+    let mut size = [0; 8];
+    size[..4].copy_from_slice(&1_u32.to_ne_bytes());
+    let mut header = notification(STORE, 1, inode, offset, size);
+    let parts = [
+        libc::iovec {
+            iov_base: header.as_mut_ptr().cast(),
+            iov_len: header.len(),
+        },
+        libc::iovec {
+            iov_base: std::ptr::null_mut(),
+            iov_len: 1,
+        },
+    ];
+    // SAFETY: `parts` and `header` outlive the call, which only reads. The kernel checks each
+    // address itself, and answers the null pointer with EFAULT.
+    unsafe { libc::writev(device.as_raw_fd(), parts.as_ptr(), 2) };
+}
