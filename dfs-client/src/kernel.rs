@@ -43,8 +43,8 @@ pub trait KernelCache: Send + Sync {
         })
     }
 
-    /// Waits until the mount has heard of every close that has returned to its program.
-    fn closes_arrived(&self) -> BoxFuture<'_, ()> {
+    /// Waits until the mount has heard of every close of this file that has returned to its program.
+    fn closes_arrived(&self, _inode: InodeId) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
 

@@ -31,6 +31,12 @@ const ONE_PAGE: Duration = Duration::from_millis(2);
 /// first has been read by then.
 const QUEUE_PATIENCE: Duration = Duration::from_millis(50);
 
+/// Far longer than a truncation takes that waits for no other one.
+const TRUNCATION_PATIENCE: Duration = Duration::from_millis(400);
+
+/// How long the reads that delay the report of a close are waited for.
+const READS_PATIENCE: Duration = Duration::from_secs(2);
+
 /// What is known once the mount exists.
 #[derive(Debug)]
 pub(crate) struct Device {
@@ -105,6 +111,7 @@ impl Kernel {
         };
         let mut attempts = JoinSet::new();
         let (mut avoided, mut last_seen) = (None, file.locked());
+        let began = Instant::now();
         loop {
             // A write that is still there after a pause is waiting for something.
             let locked = file.locked();
@@ -125,8 +132,21 @@ impl Kernel {
                 avoided.clone_from(&locked);
             }
             last_seen = locked;
-            if timeout(PAUSE, attempts.join_next()).await.is_ok() {
+            if timeout(PAUSE, attempts.join_next()).await.is_ok() || is_stuck(file, began) {
                 return;
+            }
+        }
+    }
+
+    /// Waits until the requests that the kernel has queued have reached their handlers.
+    async fn requests_arrived(&self) {
+        let until = Instant::now() + QUEUE_PATIENCE;
+        while self.device().is_some_and(|device| has_requests(&device)) && Instant::now() < until {
+            sleep(PAUSE).await;
+        }
+        for &thread in self.threads.get_or_init(processes::fuse_threads) {
+            if Some(thread) != processes::own_thread() {
+                processes::has_run(thread).await;
             }
         }
     }
@@ -156,12 +176,20 @@ impl Kernel {
         }
         if let Some(length_bytes) = what.length_bytes.filter(|&length_bytes| length_bytes > 0) {
             let is_locked = || {
-                file.locked()
-                    .is_some_and(|(page, _)| page.contains(&(length_bytes - 1)))
+                file.is_truncating()
+                    || file
+                        .locked()
+                        .is_some_and(|(page, _)| page.contains(&(length_bytes - 1)))
             };
             unless_locked(move || notifications::extend(&device, inode, length_bytes), is_locked).await;
         }
     }
+}
+
+/// Whether a drop of pages waits for this mount's truncation, and that for the truncation on another
+/// mount for which the drop is made. The drop then ends in the background.
+fn is_stuck(file: &OpenFile, began: Instant) -> bool {
+    began.elapsed() > TRUNCATION_PATIENCE && file.is_truncating()
 }
 
 /// Sends a notification about one page, and waits for it unless a write seems to have that page.
@@ -201,17 +229,18 @@ impl KernelCache for Kernel {
         Box::pin(async move { self.refresh_file(inode, what).await })
     }
 
-    /// The kernel has queued the release before the close returns.
-    fn closes_arrived(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+    /// The kernel queues the release before the close returns, or else when the last read through
+    /// that descriptor is answered.
+    fn closes_arrived(&self, inode: InodeId) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
-            let until = Instant::now() + QUEUE_PATIENCE;
-            while self.device().is_some_and(|device| has_requests(&device)) && Instant::now() < until {
-                sleep(PAUSE).await;
-            }
-            for &thread in self.threads.get_or_init(processes::fuse_threads) {
-                if Some(thread) != processes::own_thread() {
-                    processes::has_run(thread).await;
+            self.requests_arrived().await;
+            let Some(file) = self.files.get(inode) else { return };
+            let (reads, until) = (file.reads(), Instant::now() + READS_PATIENCE);
+            if !reads.is_empty() {
+                while file.reads().iter().any(|read| reads.contains(read)) && Instant::now() < until {
+                    sleep(PAUSE).await;
                 }
+                self.requests_arrived().await;
             }
         })
     }

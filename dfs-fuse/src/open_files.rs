@@ -109,6 +109,8 @@ struct State {
     /// through its pages at a time.
     locked: Option<Range<u64>>,
     writes: u64,
+    /// A truncation is in progress. The kernel writes back no page until it is answered.
+    is_truncating: bool,
     /// What was read since the last write, and by which thread if it was only one.
     read: Option<(Range<u64>, Option<u32>)>,
     notified: Option<Instant>,
@@ -215,6 +217,20 @@ impl OpenFile {
         Writing { file: self, bytes }
     }
 
+    pub(crate) fn truncate(self: Arc<Self>) -> Truncation {
+        self.0.lock().is_truncating = true;
+        Truncation(self)
+    }
+
+    pub(crate) fn is_truncating(&self) -> bool {
+        self.0.lock().is_truncating
+    }
+
+    /// The offsets of the reads in progress.
+    pub(crate) fn reads(&self) -> Vec<u64> {
+        self.0.lock().reads.clone()
+    }
+
     /// The page that a write may keep locked, and which write that is.
     pub(crate) fn locked(&self) -> Option<(Range<u64>, u64)> {
         let state = self.0.lock();
@@ -310,6 +326,16 @@ impl Drop for Forcing {
         let mut state = self.file.0.lock();
         state.forcing -= 1;
         state.forced = Some(self.thread);
+    }
+}
+
+/// A change of the length. To be dropped before it is answered.
+#[derive(Debug)]
+pub(crate) struct Truncation(Arc<OpenFile>);
+
+impl Drop for Truncation {
+    fn drop(&mut self) {
+        self.0.0.lock().is_truncating = false;
     }
 }
 

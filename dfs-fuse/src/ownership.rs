@@ -42,14 +42,16 @@ pub(crate) fn check(
     Err(NotOwner(present.inode))
 }
 
-/// The metadata group knows only a caller's uid. Returns the uid that has the powers which this
-/// thread has over a file of `owner` by its capabilities, if it has any.
-pub(crate) fn stand_in(thread: u32, owner: u32) -> Option<u32> {
-    if thread == 0 {
-        return Some(0);
-    }
+/// The metadata group knows only a caller's uid. Returns the uid that overcomes this refusal about a
+/// file of `owner`, if the thread's capabilities do.
+pub(crate) fn stand_in(thread: u32, owner: u32, refusal: ErrorCode) -> Option<u32> {
+    let needed = if refusal == ErrorCode::NotPermitted {
+        CAP_FOWNER
+    } else {
+        CAP_DAC_OVERRIDE
+    };
     let read = |name| std::fs::read_to_string(format!("/proc/{thread}/{name}")).unwrap_or_default();
-    if !has_capability(&read("status"), CAP_FOWNER | CAP_DAC_OVERRIDE) {
+    if !has_capability(&read("status"), needed) {
         return None;
     }
     let uid_map = read("uid_map");

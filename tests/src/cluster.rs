@@ -189,6 +189,21 @@ impl DevCluster {
             .expect("a pid")
     }
 
+    /// Process id of a mount that this cluster has made.
+    #[must_use]
+    pub fn pid_of_mount(&self, at: &Path) -> u32 {
+        if at == self.mount {
+            return self.pid("mount");
+        }
+        let pid = shell(&format!("pgrep -f '^[^ ]*dfs mount .*{}( |$)'", at.display()));
+        pid.trim().parse().expect("one process")
+    }
+
+    /// Lets every uid reach the mounts.
+    pub fn open_to_all(&self) {
+        shell(&format!("chmod 755 {}", self.directory.path().display()));
+    }
+
     /// Waits until `dfs health` reports ok. Returns how long that took.
     #[track_caller]
     pub fn wait_healthy(&self, bound: Duration) -> Duration {

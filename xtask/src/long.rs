@@ -80,9 +80,16 @@ const ALL: &[Long] = &[
                 "observe::",
                 "releases::",
                 "import::",
+                "kernel::",
             ];
             ignored_tests(&with(others.map(|module| ["--skip", module]).as_flattened(), more))
         },
+    },
+    Long {
+        name: "kernel",
+        takes: "65 min",
+        what: "random programs on three mounts, with the kernel's caches, paused mounts and killed servers",
+        run: |more| ignored_tests(&with(&["kernel::"], more)),
     },
     Long {
         name: "access",

@@ -162,7 +162,7 @@ impl FileCore {
         // The kernel's pages outlive the session.
         self.watch.give();
         self.watch.note_age(0);
-        self.watch.length_as_of = 0;
+        (self.watch.length_as_of, self.watch.checked_as_of) = (0, u64::MAX);
         self.watch.is_mappable = earlier.watch.is_mappable;
         // Handles of the earlier session report the error too.
         if let Some(error) = earlier.errors.unreported() {

@@ -74,7 +74,7 @@ impl Readers {
         }
     }
 
-    /// `None`: the leader did not answer. The others then lose their leases, and check their files.
+    /// `None`: the leader did not answer. The others then find the change by themselves.
     pub fn end(&mut self, calling: Calling, answer: Option<FileUse>) {
         self.paid = self.paid.max(calling.owed);
         if calling.tenure != self.tenure {

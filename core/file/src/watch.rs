@@ -55,6 +55,11 @@ impl Watch {
         self.given > self.dropped
     }
 
+    /// Whether programs may have changed pages that the kernel has not written back.
+    pub const fn may_have_stores(&self) -> bool {
+        self.is_mappable && self.has_pages()
+    }
+
     /// Whether pages may lack one of this many changes by other mounts.
     pub fn is_outdated(&self, others: u64) -> bool {
         self.has_pages() && self.oldest.is_some_and(|oldest| oldest < others)

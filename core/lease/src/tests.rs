@@ -309,6 +309,7 @@ impl World {
                         inodes: vec![],
                         number: 0,
                         write_leases: vec![],
+                        callbacks: vec![],
                         kept: false,
                         alone: false,
                     },

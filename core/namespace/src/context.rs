@@ -13,6 +13,8 @@ pub struct Context<'a> {
     pub time: Timestamp,
     /// The session holds what the operation creates, if this is its present epoch.
     pub hold: Option<HoldEpoch>,
+    /// The change was made under a hold that has ended, and its premise is still true.
+    pub(crate) is_late: bool,
     /// The inode number that the mount has already shown for the new inode.
     pub inode: Option<InodeId>,
     pub caller: Caller,

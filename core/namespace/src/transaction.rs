@@ -201,6 +201,10 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
         self.context.caller
     }
 
+    pub(crate) const fn is_late(&self) -> bool {
+        self.context.is_late
+    }
+
     pub(crate) fn session(&self) -> SessionId {
         self.context.session
     }

@@ -160,6 +160,7 @@ fn start_tasks(mount: &Arc<Mount>, routing: &Arc<RoutingCache>, leader: &Arc<Lea
     task("leases", |all, stop| {
         Box::pin(Arc::clone(&all.mount.session).keep_leases(all.mount, stop))
     });
+    task("rechecks", |all, stop| Box::pin(all.mount.keep_rechecking(stop)));
     task("routing", |all, stop| Box::pin(all.routing.watch(all.leader, stop)));
     task("tend", |all, stop| Box::pin(tend(all.mount, stop)));
     task("locks", |all, stop| Box::pin(all.mount.keep_locks(stop)));

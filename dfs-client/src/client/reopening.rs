@@ -84,6 +84,7 @@ async fn reopen(mount: &Arc<Mount>, id: FileHandleId) -> Result<()> {
         drop(files);
         opening.keep();
         mount.close(&old.file);
+        mount.session.note_unleased(&[old.file.inode]);
     }
     Ok(())
 }

@@ -109,13 +109,7 @@ impl Mount {
         let mut mapped: BTreeSet<InodeId> = found.ok().and_then(std::result::Result::ok).unwrap_or_default();
         mapped.extend(file);
         for file in mapped.into_iter().filter_map(|inode| self.open_file(inode)) {
-            let may_have_stores = {
-                let watch = &file.inner.lock().watch;
-                watch.is_mappable && watch.has_pages()
-            };
-            if may_have_stores {
-                self.refresh_kernel_by(&file, None, self.deadline()).await;
-            }
+            self.collect_stores(&file).await;
         }
         let is_owing = |file: &&Arc<FileState>| file.inner.lock().readers.is_owing();
         let owing: Vec<_> = self.files.lock().open.values().filter(is_owing).cloned().collect();
@@ -139,7 +133,7 @@ impl Mount {
     /// The same for this mount alone.
     pub(crate) async fn finish_closes(&self, inode: InodeId) {
         if let Some(kernel) = self.session.kernel() {
-            kernel.closes_arrived().await;
+            kernel.closes_arrived(inode).await;
         }
         let until = Instant::now() + CLOSES_PATIENCE;
         let is_releasing = || {

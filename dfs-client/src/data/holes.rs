@@ -93,6 +93,7 @@ impl Mount {
             if !sparse {
                 return Ok(Some(if what == Seek::Data { offset } else { length }));
             }
+            self.collect_stores(file).await;
             self.drain(file, deadline).await?;
             let found = match what {
                 Seek::Data => self.next_data(file, offset, deadline).await?.filter(|&at| at < length),

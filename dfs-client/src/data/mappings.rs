@@ -5,10 +5,10 @@
 //! own caller (see `callbacks`).
 //!
 //! Invariant: for each open file, this mount has a lease or a hold, or the leader knows that the
-//! file is open. A mount that has lost its leases may have missed callbacks, and checks its files.
+//! file is open. `rechecks` makes up for callbacks that were missed.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+
 use std::time::Duration;
 
 use dfs_common::InodeId;
@@ -20,14 +20,10 @@ use crate::kernel::Refresh;
 use crate::mount::Mount;
 
 /// How long a read waits for the metadata group. Then it returns what the chains have.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
 /// How long a caller waits for the kernel. A page that is being read is dropped only afterwards.
 const KERNEL_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Open files are not checked all at once, since every mount loses its leases when the leader
-/// changes.
-const BETWEEN_FILES: Duration = Duration::from_millis(2);
 
 impl Mount {
     /// Whether this mount will be told before another one changes the file.
@@ -75,13 +71,33 @@ impl Mount {
         FileUse::Open
     }
 
+    /// Has the kernel write back what programs have stored to their mappings of the file.
+    pub(super) async fn collect_stores(&self, file: &Arc<FileState>) {
+        if file.inner.lock().watch.may_have_stores() {
+            self.refresh_kernel_by(file, None, self.deadline()).await;
+        }
+    }
+
     /// Has the kernel write back and drop its pages, and take the length if one is given.
     pub(crate) async fn refresh_kernel(&self, file: &Arc<FileState>, length_bytes: Option<u64>) {
         self.refresh_kernel_by(file, length_bytes, Instant::now() + KERNEL_PATIENCE)
             .await;
     }
 
-    pub(super) async fn refresh_kernel_by(&self, file: &Arc<FileState>, length_bytes: Option<u64>, until: Instant) {
+    /// The same, but it keeps pages that are current.
+    pub(super) async fn refresh_outdated(&self, file: &Arc<FileState>, length_bytes: u64) {
+        if Self::has_outdated_pages(file) {
+            self.refresh_kernel(file, Some(length_bytes)).await;
+        } else if let Some(kernel) = self.session.kernel() {
+            let what = Refresh {
+                drops_pages: false,
+                length_bytes: Some(length_bytes),
+            };
+            let _ = tokio::time::timeout(KERNEL_PATIENCE, kernel.refresh(file.inode, what)).await;
+        }
+    }
+
+    async fn refresh_kernel_by(&self, file: &Arc<FileState>, length_bytes: Option<u64>, until: Instant) {
         let Some(kernel) = self.session.kernel() else { return };
         let page_drop = {
             let mut inner = file.inner.lock();
@@ -118,60 +134,5 @@ impl Mount {
         self.look_for_changes(file, self.deadline()).await;
         let length = file.inner.lock().length();
         self.refresh_kernel(file, Some(length)).await;
-    }
-
-    /// Makes up for callbacks that this mount may have missed while it had no leases.
-    pub(crate) async fn catch_up(&self, file: &Arc<FileState>) {
-        let lapses = self.lapses.load(Ordering::Acquire);
-        let is_current = self.session.has_leases() && file.inner.lock().watch.checked_as_of == lapses;
-        if is_current
-            || !self
-                .session
-                .kernel()
-                .is_some_and(|kernel| kernel.is_watched(file.inode))
-        {
-            return;
-        }
-        if let Err(error) = self.refresh(file, self.deadline()).await {
-            return tracing::debug!(inode = file.inode.0, "its mappings may be outdated: {error}");
-        }
-        let (others, length, is_changed) = {
-            let inner = file.inner.lock();
-            let others = inner.history(file.session).others;
-            (others, inner.length(), others != inner.watch.length_as_of)
-        };
-        if is_changed || Self::has_outdated_pages(file) {
-            self.refresh_kernel(file, Some(length)).await;
-        }
-        let watch = &mut file.inner.lock().watch;
-        (watch.length_as_of, watch.checked_as_of) = (others, lapses);
-    }
-
-    /// This mount has lost leases. Checks its open files, those with pages first.
-    pub(super) fn check_open_files(self: &Arc<Self>) {
-        let lapses = self.lapses.fetch_add(1, Ordering::AcqRel) + 1;
-        let mut open: Vec<_> = self.files.lock().open.values().cloned().collect();
-        if open.is_empty() || self.session.kernel().is_none() {
-            return;
-        }
-        open.sort_by_cached_key(|file| {
-            let watch = &file.inner.lock().watch;
-            (watch.checked_as_of, !watch.has_pages())
-        });
-        let mount = Arc::clone(self);
-        tokio::spawn(async move {
-            for file in open {
-                // A later loss has a task of its own.
-                if mount.lapses.load(Ordering::Acquire) != lapses {
-                    return;
-                }
-                if let Some(file) = mount.open_file(file.inode) {
-                    let mount = Arc::clone(&mount);
-                    // One file whose writer or chain is away must not hold up the others.
-                    let check = tokio::spawn(async move { mount.catch_up(&file).await });
-                    let _ = tokio::join!(tokio::time::timeout(PATIENCE, check), tokio::time::sleep(BETWEEN_FILES));
-                }
-            }
-        });
     }
 }

@@ -14,6 +14,7 @@ mod punch;
 pub(crate) mod read_ahead;
 pub(crate) mod reader;
 pub(crate) mod reason;
+mod rechecks;
 pub(crate) mod rewrite;
 mod room;
 mod runs;

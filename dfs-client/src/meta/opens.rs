@@ -19,6 +19,8 @@ pub(crate) struct OpenSet {
     reported: BTreeSet<InodeId>,
     /// What the report that is under way adds.
     unconfirmed: BTreeSet<InodeId>,
+    /// Open inodes on which this mount may have no lease.
+    unleased: BTreeSet<InodeId>,
     report: u64,
     whole: bool,
 }
@@ -105,12 +107,17 @@ impl OpenSet {
         self.is_open(inode) && (self.whole || !self.reported.contains(&inode) || self.unconfirmed.contains(&inode))
     }
 
-    pub(crate) fn unreported(&self) -> Vec<InodeId> {
-        self.counts
-            .keys()
-            .copied()
-            .filter(|&inode| self.is_unreported(inode))
-            .collect()
+    pub(crate) fn all(&self) -> Vec<InodeId> {
+        self.counts.keys().copied().collect()
+    }
+
+    pub(crate) fn note_unleased(&mut self, inodes: &[InodeId]) {
+        let open = inodes.iter().filter(|inode| self.counts.contains_key(inode));
+        self.unleased.extend(open);
+    }
+
+    pub(crate) fn take_unleased(&mut self) -> BTreeSet<InodeId> {
+        std::mem::take(&mut self.unleased)
     }
 
     /// The next report has to be the whole list: the leader asked for it, or did not answer the
@@ -133,6 +140,8 @@ mod tests {
             let mut oracle: BTreeMap<u64, u32> = BTreeMap::new();
             let mut leader: Option<(BTreeSet<InodeId>, u64)> = None;
             for (kind, inode) in steps {
+                let is_known = leader.as_ref().is_some_and(|(known, _)| known.contains(&InodeId(inode)));
+                prop_assert!(is_known || set.is_unreported(InodeId(inode)) == oracle.contains_key(&inode));
                 match kind {
                     0 => {
                         set.open(InodeId(inode));

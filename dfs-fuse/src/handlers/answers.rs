@@ -9,6 +9,7 @@ use dfs_common::{FileHandleId, InodeId, ValidName};
 use fuser::{Errno, FileHandle, Generation, ReplyAttr, ReplyCreate, ReplyEntry};
 use parking_lot::Mutex;
 
+use super::access::Restarts;
 use crate::convert;
 use crate::directory::Directories;
 use crate::ids::Ids;
@@ -49,6 +50,7 @@ pub(super) struct Answers {
     pub(super) names: Arc<Mutex<ShownNames>>,
     pub(super) kernel: Arc<Kernel>,
     pub(super) wal: Arc<WalIndexes>,
+    pub(super) restarts: Arc<Restarts>,
 }
 
 impl Answers {
@@ -60,6 +62,7 @@ impl Answers {
             privileged: Arc::default(),
             kernel,
             wal: Arc::default(),
+            restarts: Arc::default(),
             names: Arc::new(Mutex::new(ShownNames::new(Instant::now()))),
         }
     }

@@ -10,6 +10,7 @@ use fuser::{AccessFlags, ReplyAttr, ReplyEmpty, ReplyStatfs, Request};
 
 use super::{Asker, Handlers};
 use crate::convert::{self, attr_with_room};
+use crate::open_files::OpenFile;
 use crate::operation::Operation;
 use crate::permissions::WRITE;
 use crate::privileges::SetIdBits;
@@ -98,7 +99,11 @@ impl Handlers {
         let thread = requester.thread;
         let owner_changes = set.uid.is_some() || set.gid.is_some();
         let subject = Subject::changing(request, Operation::Setattr, inode);
+        let truncation = size
+            .and_then(|_| answers.kernel.files.get(inode))
+            .map(OpenFile::truncate);
         let work = async move {
+            let _truncation = truncation;
             if owner_changes || (set.mode.is_some() && caller.uid != 0) {
                 let present = client.attributes(inode).await?;
                 shared.ids.prepare(&present, (caller, thread), &mut set)?;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use dfs_common::wire::callback::{CallbackDone, CallbackKind, CallbackRequest, FileUse};
+use dfs_common::wire::lease::LEASE_OVER_MS;
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
 use dfs_common::{InodeId, Result, SessionId};
 use dfs_lease::{Call, CallState};
@@ -17,11 +18,15 @@ use super::shared::{Shared, not_leader};
 /// How long a mount that renews its leases may take. It gives up on its kernel a second earlier.
 const PATIENCE: Duration = Duration::from_secs(6);
 
+/// A later answer delays the writer as much as a silence.
+const SLOW: Duration = Duration::from_millis(LEASE_OVER_MS);
+
 impl Shared {
     /// Returns whether any of the mounts that were called has the file open.
     pub(super) async fn call_back(&self, request: CallbackRequest, time: Duration) -> Result<FileUse> {
         let CallbackRequest { session, inode, kind } = request;
-        let until = Instant::now() + time.min(PATIENCE);
+        let began = Instant::now();
+        let until = began + time.min(PATIENCE);
         let term = self.leases(|table, _| table.term())?;
         let users = match kind {
             CallbackKind::DropPages { .. } => self.ask(|reply| Ask::Openers(vec![inode], reply)).await?.concat(),
@@ -46,7 +51,12 @@ impl Shared {
             let mut next = until;
             for (call, state) in std::mem::take(&mut calls).into_iter().zip(states) {
                 match state {
-                    CallState::Answered(answer) => file_use = file_use.max(answer),
+                    CallState::Answered(answer) => {
+                        file_use = file_use.max(answer);
+                        if now > began + SLOW {
+                            self.silences.note(self.user_of(call.session()));
+                        }
+                    }
                     CallState::Absent => {}
                     CallState::Queued { longest_ms } | CallState::Waiting { longest_ms } if now < until => {
                         next = next.min(now + Duration::from_millis(longest_ms));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{
     AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, HeldChange, MAX_BEHIND, MAX_CHANGES_TOGETHER,
-    MetaResponse, RESERVED_INODES, Run,
+    MetaResponse, Premise, RESERVED_INODES, Run,
 };
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, NamespaceRead, READS_MAX, SetAccess};
 use dfs_common::{ErrorCode, Hold, InodeId, MetaId, Reason, Result, SessionId, UserId};
@@ -185,12 +185,20 @@ pub(super) async fn leased(shared: &Arc<Shared>, request: LeasedRequest, time: D
 
 pub(super) async fn change_several(
     shared: &Arc<Shared>,
-    changes: Vec<HeldChange>,
+    mut changes: Vec<HeldChange>,
     time: Duration,
 ) -> Result<MetaResponse> {
     let session = changes.first().map(|change| change.request.session);
     if changes.len() > MAX_CHANGES_TOGETHER || changes.iter().any(|change| Some(change.request.session) != session) {
         return Err(Refusal::Changes(changes.len()).into());
+    }
+    // A premise recalls the leases on what it names, so it must not name just anything. Users have
+    // no holds.
+    let is_user = session.is_some_and(|session| shared.user_of(session).is_some());
+    for HeldChange { request, premise } in &mut changes {
+        if is_user || premise.versions().len() > request.op.names().count() + 1 {
+            *premise = Premise::Hold;
+        }
     }
     let affected: Vec<InodeId> = changes
         .iter()

@@ -1,8 +1,9 @@
 //! POSIX access control lists, with two mounts: one sets them, and the other obeys at once.
 
 use std::fs;
+use std::path::Path;
 
-use dfs_tests::{DevCluster, run_in};
+use dfs_tests::{DevCluster, dfs, run_in};
 
 /// Root runs this; the children run as other users. Prints "ok" at the end.
 const WORK: &str = r#"
@@ -129,4 +130,51 @@ fn access_control_lists_are_obeyed_on_every_mount() {
     fs::write(local.join("work.py"), WORK).unwrap();
     let line = format!("timeout 100 python3 work.py {} {}", first.display(), second.display());
     assert_eq!(run_in(&local, &line).expect_ok("the work").stdout.trim(), "ok");
+}
+
+/// A team's directory has a default list, which replaces the umask. Prints what `$1` has afterwards.
+/// `$2` is the same directory for the member of the team, whom the other arguments become.
+const TEAM: &str = r#"
+set -eu
+mkdir "$1"; chown 1501:2000 "$1"; chmod 2770 "$1"
+setfacl -m d:u:1600:r-x,d:g::rwx "$1"
+"${@:3}" sh -ec "cd $2; umask 077; mkdir d e; touch f d/g; mkfifo p; install -m 640 f i; setfacl -m u:1601:rw f
+    setfacl -k e; touch e/plain; cp -a d copy; getfacl -n f"
+cd "$1"; find . -printf '%p %y %m %U %G\n' | sort; find . | sort | xargs getfacl -n
+"#;
+
+#[test]
+fn default_lists_work_on_every_kind_of_mount_as_on_the_local_disk() {
+    let mut cluster = DevCluster::up();
+    cluster.open_to_all();
+    let (local, host) = (cluster.local(), cluster.mount.clone());
+    let alice = cluster.add_user("alice", &["--uid", "1500", "--gid", "1500", "--group", "2000"]);
+    let farm = local.join("farm");
+    let add = [
+        "host",
+        "add",
+        "farm",
+        "--uids",
+        "1000-2999",
+        "--to",
+        farm.to_str().unwrap(),
+    ];
+    let _ = cluster.admin(&add).expect_ok("host add");
+    let (alice, farm) = (cluster.mount_as(&alice), cluster.mount_as(&farm));
+    let _ = dfs(["volume", "create", host.join("volume").to_str().unwrap()]).expect_ok("volume create");
+    let _ = run_in(&host, "chmod 755 . volume").expect_ok("chmod");
+    fs::write(local.join("team.sh"), TEAM).unwrap();
+    let work = |made_on: &Path, used_on: &Path, name: &str, switch: &str| {
+        let (made, used) = (made_on.join(name), used_on.join(name));
+        let line = format!("bash team.sh {} {} {switch}", made.display(), used.display());
+        run_in(&local, &line).expect_ok(name).stdout
+    };
+    let switch = "setpriv --reuid 1500 --regid 1500 --groups 2000";
+    let expected = work(&local, &local, "team", switch);
+    assert!(expected.contains("./d/g f 660 1500 2000"), "{expected}");
+    assert_eq!(work(&host, &host, "volume/team", switch), expected);
+    assert_eq!(work(&host, &farm, "mapped", switch), expected);
+    // Whoever has made a user's mount is that user, and sees the owners accordingly.
+    let after_owner = |text: &str| text.split_once("user::").unwrap().1.to_owned();
+    assert_eq!(after_owner(&work(&host, &alice, "user", "")), after_owner(&expected));
 }

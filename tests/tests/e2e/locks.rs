@@ -414,3 +414,38 @@ fn a_process_that_locks_again_and_again_lets_other_mounts_have_their_turn() {
         assert!(least * 2 >= *most && *longest < 1_500, "{call}: {}", found.stdout);
     }
 }
+
+#[test]
+fn what_a_closed_descriptor_or_an_ended_program_had_blocks_no_other_mount() {
+    const PROGRAM: &str = r#"
+import fcntl, os, shutil, struct, subprocess, sys
+here, there = sys.argv[1:]
+with open(here + "/file", "wb") as file: file.write(bytes(8 << 20))
+whole = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+for lock in (lambda file: fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB), lambda file: fcntl.fcntl(file, 37, whole)):
+    for round in range(30):
+        first, second = (os.open(mount + "/file", os.O_RDWR) for mount in (here, there))
+        lock(first)
+        try:
+            lock(second)
+            sys.exit("both have the lock")
+        except BlockingIOError:
+            pass
+        # The kernel reports the close only after the reads that it has begun.
+        if round % 3 == 0:
+            os.posix_fadvise(first, 0, 0, os.POSIX_FADV_DONTNEED)
+            os.posix_fadvise(first, 0, 0, os.POSIX_FADV_WILLNEED)
+        os.close(first)
+        lock(second)
+        os.close(second)
+shutil.copy("/bin/true", here + "/program")
+for _ in range(20):
+    subprocess.run([here + "/program"], check=True)
+    os.close(os.open(there + "/program", os.O_WRONLY))
+"#;
+    let mut cluster = DevCluster::up();
+    let (first, second) = (cluster.mount.clone(), cluster.mount_again());
+    fs::write(cluster.local().join("closes.py"), PROGRAM).unwrap();
+    let line = format!("timeout 100 python3 closes.py {} {}", text(&first), text(&second));
+    let _ = run_in(&cluster.local(), &line).expect_ok("the program");
+}

@@ -21,11 +21,6 @@ def new(name, how):
         maps[-1][0]
     return maps
 
-def within(seconds, true):
-    end = time.time() + seconds
-    while not true() and time.time() < end: time.sleep(0.001)
-    return true()
-
 def expect(true, what):
     if not true: print(what)
 
@@ -38,7 +33,7 @@ for order in (1, -1):
     for each in maps[::order]: each.flush()
     for root in (here, there):
         with open(f"{root}/{name}", "rb") as file: expect(file.read()[9:13] == b"\0\1\2\0", f"{name}: a byte is lost")
-    for each in maps: expect(within(5, lambda: each[10:12] == b"\1\2"), f"{name}: a mapping is outdated")
+    for each in maps: expect(each[10:12] == b"\1\2", f"{name}: a mapping is outdated")
 
 # Two loops that write to one page and sync it after every byte.
 maps = new("loops", "r+b")
@@ -60,6 +55,24 @@ with open(f"{here}/appended", "a+b") as file:
     mapped.flush()
 with open(f"{there}/appended", "rb") as file: expect(file.read() == bytes(7) + b"\t" + bytes(4088), "appended: misplaced")
 
+# A kernel writes back no page during a truncation, and each mount waits for the other's pages.
+maps = new("truncated", "r+b")
+began, child = time.time(), os.fork()
+file = os.open(f"{(here, there)[child == 0]}/truncated", os.O_RDWR)
+for number in range(1, 11):
+    maps[child == 0][child == 0] = number
+    os.ftruncate(file, (3 + number) * 4096)
+if child == 0: os._exit(0)
+os.waitpid(child, 0)
+expect(time.time() - began < 20, "truncated: the mounts wait for each other")
+
+# `cp` skips what SEEK_DATA calls a hole.
+with open(f"{here}/sparse", "w+b") as file:
+    file.truncate(1 << 20)
+    mapped = mmap.mmap(file.fileno(), 0)
+    mapped[500000] = 1
+    expect(os.lseek(file.fileno(), 0, os.SEEK_DATA) <= 500000, "sparse: a store counts as a hole")
+
 # Mappings show what another mount writes.
 for how in ("rb", "r+b"):
     maps = new(f"seen-{how}", how)
@@ -70,7 +83,7 @@ for how in ("rb", "r+b"):
         expect(mapped[5000:5005] == b"first", f"{how}: a write to a file that was quiet is not seen at once")
         for number in range(20):
             os.pwrite(file, b"%05d" % number, 5000)
-            expect(within(5, lambda: mapped[5000:5005] == b"%05d" % number), f"{how}: write {number} is not seen")
+            expect(mapped[5000:5005] == b"%05d" % number, f"{how}: write {number} is not seen")
         os.close(file)
 "#;
 

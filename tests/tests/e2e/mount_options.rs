@@ -52,8 +52,7 @@ fn a_mount_can_be_synchronous(cluster: &mut DevCluster) {
     fs::create_dir(mount.join("made")).unwrap();
     let file = File::create(mount.join("made/file")).unwrap();
     file.write_all_at(b"not closed", 0).unwrap();
-    let pids = shell(&format!("pgrep -f '^[^ ]*dfs mount .*{} '", mount.display()));
-    let pid = Pid::from_raw(pids.trim().parse().unwrap()).unwrap();
+    let pid = Pid::from_raw(cluster.pid_of_mount(&mount).try_into().unwrap()).unwrap();
     kill_process(pid, Signal::KILL).unwrap();
     drop(file);
     assert_eq!(

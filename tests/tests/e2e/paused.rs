@@ -1,11 +1,13 @@
-//! Processes are paused for a moment, as when a virtual machine moves to another host.
+//! Processes are paused, as when a virtual machine moves to another host or a laptop sleeps.
 
 use std::fs::File;
 use std::io::Write;
+use std::path::Path;
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use dfs_tests::{DevCluster, shell};
+use dfs_tests::{DevCluster, dfs, run, shell};
 
 const LENGTH: usize = 30 << 20;
 
@@ -45,4 +47,100 @@ fn storage_nodes_that_only_stood_still_have_lost_nothing() {
         cluster.wait_healthy(Duration::from_mins(1));
     }
     let _ = cluster.down().expect_ok("dev down");
+}
+
+/// Precedes the programs below. `paused` stops the first of two mounts.
+const PRELUDE: &str = r#"
+import contextlib, errno, fcntl, mmap, os, signal, sys, time
+here, there, mount = sys.argv[1:]
+
+@contextlib.contextmanager
+def paused():
+    os.kill(int(mount), signal.SIGSTOP)
+    try: yield
+    finally: os.kill(int(mount), signal.SIGCONT)
+
+def put(path, data):
+    with open(path, "wb") as file: file.write(data)
+
+def get(path):
+    with open(path, "rb") as file: return file.read()
+
+def fails(call, *arguments):
+    try: call(*arguments)
+    except OSError as error: return errno.errorcode[error.errno]
+"#;
+
+fn run_on(cluster: &DevCluster, there: &Path, program: &str) {
+    let mut python = Command::new("timeout");
+    python.args(["200", "python3", "-c", &format!("{PRELUDE}{program}")]);
+    python
+        .args([&cluster.mount, there])
+        .arg(cluster.pid("mount").to_string());
+    let _ = run(&mut python).expect_ok("the program");
+}
+
+#[test]
+fn closed_files_survive_a_pause_of_their_mount_while_another_one_looks_at_them() {
+    const PROGRAM: &str = r#"
+for round in range(2):
+    # A mount holds a new directory once the others have left its parent alone for a while.
+    time.sleep(1)
+    os.mkdir(f"{here}/{round}")
+    time.sleep(0.1)
+    for number in range(20):
+        put(f"{here}/{round}/new", b"x" * 1000)
+        os.truncate(f"{here}/{round}/new", 1001)
+        os.chmod(f"{here}/{round}/new", 0o600)
+        os.rename(f"{here}/{round}/new", f"{here}/{round}/{number}")
+    with paused():
+        os.listdir(f"{there}/{round}")
+        time.sleep(0.5)
+    os.fsync(os.open(f"{here}/{round}", os.O_RDONLY))
+    paths = [f"{there}/{round}/{name}" for name in os.listdir(f"{there}/{round}")]
+    assert [(get(path), os.stat(path).st_mode & 0o777) for path in paths] == [(b"x" * 1000 + b"\0", 0o600)] * 20
+"#;
+    let mut cluster = DevCluster::up();
+    let there = cluster.mount_again();
+    run_on(&cluster, &there, PROGRAM);
+}
+
+#[test]
+fn a_mount_that_slept_breaks_only_the_handles_that_lost_something_and_occupies_no_other_volume() {
+    const PROGRAM: &str = r#"
+names = ("same", "changed", "written", "locked", "removed")
+for name in names: put(f"{here}/{name}", b"o" * 300000)
+files = {name: os.open(f"{here}/{name}", os.O_RDWR if name == "written" else os.O_RDONLY) for name in names}
+same, changed = (mmap.mmap(files[name], 0, prot=mmap.PROT_READ) for name in names[:2])
+assert changed[:3] == b"ooo"
+os.pwrite(files["written"], b"1", 0)
+os.fsync(files["written"])
+fcntl.flock(files["locked"], fcntl.LOCK_EX)
+time.sleep(1)
+
+with paused():
+    wakes = time.time() + 66
+    put(f"{there}/volume/first", bytes(6 << 20))
+    assert fails(put, f"{there}/volume/second", bytes(6 << 20)) == "EDQUOT"
+    os.unlink(f"{there}/volume/first")
+    until = time.time() + 25
+    while fails(put, f"{there}/volume/second", bytes(6 << 20)):
+        assert time.time() < until, "the removed file still counts"
+        time.sleep(1)
+    with open(f"{there}/changed", "r+b") as file: file.write(b"new")
+    os.unlink(f"{there}/removed")
+    time.sleep(wakes - time.time())
+
+assert same[200000:200003] == os.pread(files["same"], 3, 100000) == b"ooo"
+assert os.pread(files["changed"], 3, 0) == changed[:3] == b"new"
+os.pwrite(files["written"], b"2", 1)
+os.fsync(files["written"])
+assert get(f"{there}/written")[:3] == b"12o"
+for name in ("locked", "removed"): assert fails(os.pread, files[name], 3, 200000), name
+"#;
+    let mut cluster = DevCluster::up();
+    let there = cluster.mount_again();
+    let volume = there.join("volume");
+    let _ = dfs(["volume", "create", volume.to_str().unwrap(), "--bytes", "10M"]).expect_ok("volume create");
+    run_on(&cluster, &there, PROGRAM);
 }

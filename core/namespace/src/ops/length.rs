@@ -76,7 +76,7 @@ pub(crate) fn set_length<S: Rows + ?Sized>(
     let (before, cut, _) = end_of(inode, &mut row)?;
     let in_turn = match ends {
         Some(ends) => ends == *cut && cut.is_cutting(),
-        None => holds && !cut.is_cutting(),
+        None => (holds || tx.is_late()) && !cut.is_cutting(),
     };
     if !in_turn || length < *before {
         return Err(stale_cut(inode, *before, *cut));

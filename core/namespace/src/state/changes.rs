@@ -11,7 +11,6 @@ use super::applier::Applier;
 use super::refusal::Refusal;
 use super::rows::SessionRow;
 use super::tokens;
-
 use crate::command::Outcome;
 use crate::context::Context;
 use crate::obstacle::{Obstacle, OpError};
@@ -121,19 +120,20 @@ impl<S: Store> Applier<'_, S> {
         Ok(row.epoch)
     }
 
-    /// Whether a mount made this change to an inode that it held, and has lost both that hold and
-    /// the premise since. (A new name does no harm: it either exists or not.)
-    fn is_fenced(&self, request: &ChangeRequest, condition: Condition<'_>) -> Result<bool, StoreError> {
+    /// Whether a mount made this change to an inode that it held, and has lost that hold since. (A
+    /// new name does no harm: it either exists or not.)
+    fn is_late(&self, request: &ChangeRequest) -> Result<bool, StoreError> {
         let (Some(Shown { inode: None, .. }), Some(epoch)) = (request.shown, request.hold) else {
             return Ok(false);
         };
         let session = request.session;
-        if is_valid(&self.rows, Hold { session, epoch })? {
-            return Ok(false);
-        }
+        Ok(!is_valid(&self.rows, Hold { session, epoch })?)
+    }
+
+    fn may_be_late(&self, request: &ChangeRequest, condition: Condition<'_>) -> Result<bool, StoreError> {
         match condition {
-            Condition::Premise(premise) => Ok(!conditions::is_true(&self.rows, self.hasher, request, premise)?),
-            Condition::Checked => Ok(true),
+            Condition::Premise(premise) => conditions::is_true(&self.rows, self.hasher, request, premise),
+            Condition::Checked => Ok(false),
         }
     }
 
@@ -176,7 +176,8 @@ impl<S: Store> Applier<'_, S> {
         self.rows.keep();
 
         let before = self.counters;
-        if self.is_fenced(request, condition)? {
+        let is_late = self.is_late(request)?;
+        if is_late && !self.may_be_late(request, condition)? {
             let answer = Err(Refusal::HoldLost.into());
             self.rows.put(answer_key, store::encode(&answer)?);
             return Ok(Done::Answered(answer));
@@ -190,6 +191,7 @@ impl<S: Store> Applier<'_, S> {
         let context = Context {
             time: request.shown.map_or(time, |shown| shown.time.near(time, CLOCK_TRUST)),
             hold: request.hold,
+            is_late,
             inode: request.shown.and_then(|shown| shown.inode),
             // A user's machine is not trusted to say who the user is.
             caller: actor

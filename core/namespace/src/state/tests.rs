@@ -2,6 +2,7 @@
 
 mod access;
 mod audit;
+mod conditions;
 mod conflicts;
 mod costs;
 mod data_ids;

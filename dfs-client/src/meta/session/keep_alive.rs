@@ -1,5 +1,6 @@
 //! Keeps the session alive, opens the next one if it has expired, and ends it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -19,9 +20,11 @@ use crate::meta::reason::{Reason, unexpected};
 const REPORT_PATIENCE: Duration = Duration::from_millis(600);
 
 impl Session {
-    /// Waits until the leader knows which of these inodes are open here. From then on, mounts that
-    /// change them call this one back. Without a kernel there is nothing to call it for.
+    /// To be called before this mount gives up its last right to these inodes. Waits until the
+    /// leader knows which of them are open here. From then on, mounts that change them call this
+    /// one back. Without a kernel there is nothing to call it for.
     pub(crate) async fn report_opens(&self, inodes: &[InodeId]) {
+        self.note_unleased(inodes);
         let is_unreported = || {
             let opens = self.opens.lock();
             inodes.iter().any(|&inode| opens.is_unreported(inode))
@@ -37,8 +40,17 @@ impl Session {
     }
 
     pub(crate) async fn report_all_opens(&self) {
-        let unreported = self.opens.lock().unreported();
-        self.report_opens(&unreported).await;
+        let all = self.opens.lock().all();
+        self.report_opens(&all).await;
+    }
+
+    /// Those of these inodes that are open have to be checked (see `data::rechecks`).
+    pub(crate) fn note_unleased(&self, inodes: &[InodeId]) {
+        self.opens.lock().note_unleased(inodes);
+    }
+
+    pub(crate) fn take_unleased(&self) -> BTreeSet<InodeId> {
+        self.opens.lock().take_unleased()
     }
 
     /// Waits until the group has confirmed this mount's session, or the mount has a new one.

@@ -13,7 +13,7 @@ use crate::testing::{Bench, create_op, name};
 use crate::{Growing, Obstacle};
 
 impl<S: Store> Bench<S> {
-    fn reserve(&mut self, known: InodeId) -> Reservation {
+    pub(super) fn reserve(&mut self, known: InodeId) -> Reservation {
         let session = self.session;
         match self.submit(CommandKind::Reserve {
             session,
@@ -25,7 +25,7 @@ impl<S: Store> Bench<S> {
         }
     }
 
-    fn told(&mut self, op: NamespaceOp, epoch: HoldEpoch, inode: Option<InodeId>) -> ChangeRequest {
+    pub(super) fn told(&mut self, op: NamespaceOp, epoch: HoldEpoch, inode: Option<InodeId>) -> ChangeRequest {
         ChangeRequest {
             hold: Some(epoch),
             shown: Some(Shown {
@@ -37,7 +37,7 @@ impl<S: Store> Bench<S> {
     }
 }
 
-fn chmod_op(inode: InodeId) -> NamespaceOp {
+pub(super) fn chmod_op(inode: InodeId) -> NamespaceOp {
     NamespaceOp::SetAttributes {
         inode,
         set: SetAttributes {

@@ -42,6 +42,31 @@ fn an_unlinked_file_lives_until_its_last_close() {
 }
 
 #[test]
+fn a_silent_session_keeps_no_file_of_which_it_is_a_bystander_unless_it_has_it_open() {
+    let (silent, awake) = (SessionId(1), SessionId(2));
+    let mut sessions = Sessions::new(NOW, [silent, awake]);
+    let files = [InodeId(8), InodeId(9)];
+    assert_eq!(sessions.openers(files[0]), [silent, awake], "neither has reported");
+    let last_heard = Moment::from_ms(OWN_TERM_MS);
+    let now = Moment::from_ms(OWN_TERM_MS + SILENT_MS);
+    sessions
+        .keep_alive(last_heard, CLIENT, &report(1, 1, true, &[9], &[]))
+        .unwrap();
+    let bystanders = Bystanders {
+        sessions: [silent].into(),
+        files: files.into(),
+    };
+    for (number, ready) in [(1, &[][..]), (2, &[]), (3, &files[..1])] {
+        sessions
+            .keep_alive(now, CLIENT, &report(2, number, true, &[], &[]))
+            .unwrap();
+        assert_eq!(sessions.purgeable(now, &files), []);
+        assert_eq!(sessions.purgeable_despite(now, &bystanders), ready, "{number}");
+    }
+    assert_eq!(files.map(|file| sessions.openers(file)), [vec![], vec![silent]]);
+}
+
+#[test]
 fn one_report_after_the_unlink_is_not_enough() {
     let mut sessions = Sessions::new(NOW, [SessionId(1)]);
     let file = [InodeId(9)];
