@@ -25,7 +25,8 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    /// Starts the guard of a mount that this process serves. `None` if it could not abort the mount.
+    /// Starts the guard of a mount that this process serves. `None` if it could not abort the
+    /// mount.
     pub(crate) fn start(mount_point: &Path) -> anyhow::Result<Option<Self>> {
         let is_root = rustix::process::geteuid().is_root();
         if !is_root && !dfs_fuse::Connection::of(mount_point).is_ok_and(|connection| connection.can_abort()) {

@@ -43,7 +43,8 @@ pub trait KernelCache: Send + Sync {
         })
     }
 
-    /// Waits until the mount has heard of every close of this file that has returned to its program.
+    /// Waits until the mount has heard of every close of this file that has returned to its
+    /// program.
     fn closes_arrived(&self, _inode: InodeId) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }

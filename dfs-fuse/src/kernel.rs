@@ -44,8 +44,8 @@ pub(crate) struct Device {
     pub(crate) file: Weak<File>,
     /// Major and minor number of the mount.
     pub(crate) number: Option<(u32, u32)>,
-    /// A notification about pages waits for requests to this mount. If the mount is killed meanwhile,
-    /// somebody must abort them.
+    /// A notification about pages waits for requests to this mount. If the mount is killed
+    /// meanwhile, somebody must abort them.
     pub(crate) may_wait: bool,
 }
 
@@ -101,8 +101,8 @@ impl Kernel {
         self.device.get().filter(|device| device.may_wait)?.file.upgrade()
     }
 
-    /// Drops the pages of these bytes. A page that a write keeps locked has no valid content, and is
-    /// not waited for: that write may be waiting for the mount that waits for this.
+    /// Drops the pages of these bytes. A page that a write keeps locked has no valid content, and
+    /// is not waited for: that write may be waiting for the mount that waits for this.
     pub(crate) async fn drop_around_write(&self, (inode, file): (InodeId, &OpenFile), bytes: Range<u64>) {
         let Some(device) = self.device_to_wait() else { return };
         let drop_pages = |bytes: Range<u64>| {
@@ -186,8 +186,8 @@ impl Kernel {
     }
 }
 
-/// Whether a drop of pages waits for this mount's truncation, and that for the truncation on another
-/// mount for which the drop is made. The drop then ends in the background.
+/// Whether a drop of pages waits for this mount's truncation, and that for the truncation on
+/// another mount for which the drop is made. The drop then ends in the background.
 fn is_stuck(file: &OpenFile, began: Instant) -> bool {
     began.elapsed() > TRUNCATION_PATIENCE && file.is_truncating()
 }

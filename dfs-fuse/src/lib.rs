@@ -28,6 +28,7 @@ mod privileges;
 mod processes;
 mod recent;
 mod requests;
+mod restarts;
 mod signals;
 mod stat;
 mod transfer;

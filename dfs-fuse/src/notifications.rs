@@ -33,8 +33,8 @@ pub(crate) fn drop_attributes(mut device: &File, inode: InodeId) -> bool {
     device.write_all(&bytes).is_ok()
 }
 
-/// The same, and it writes back and drops the pages of these bytes. This waits for each page that is
-/// being read or written.
+/// The same, and it writes back and drops the pages of these bytes. This waits for each page that
+/// is being read or written.
 pub(crate) fn drop_pages(mut device: &File, inode: InodeId, range: Range<u64>) {
     let (Ok(offset), false) = (i64::try_from(range.start), range.is_empty()) else {
         return;
@@ -44,8 +44,8 @@ pub(crate) fn drop_pages(mut device: &File, inode: InodeId, range: Range<u64>) {
     let _ = device.write_all(&notification(INVALIDATE_INODE, 0, inode, offset, length.to_ne_bytes()));
 }
 
-/// Raises the kernel's length of a file to at least this, and changes no content. This waits for the
-/// last page if that is being read or written, but only after the length is set.
+/// Raises the kernel's length of a file to at least this, and changes no content. This waits for
+/// the last page if that is being read or written, but only after the length is set.
 ///
 /// FUSE has no notification for a length. A store extends the file before it copies its data, so
 /// this is a store of the last byte whose copy fails. A byte that was copied could replace a newer

@@ -3,8 +3,8 @@
 //!
 //! The kernel ignores an answer about a file if a notification came after it had begun the request.
 //! That is harmless as long as it has the right length already. But a notification can only make
-//! the file longer. So after another mount's truncation, no notification may cross the first request
-//! that brings the shorter length.
+//! the file longer. So after another mount's truncation, no notification may cross the first
+//! request that brings the shorter length.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
@@ -95,7 +95,8 @@ struct State {
     longest_bytes: u64,
     /// The length that it was last told.
     told_bytes: u64,
-    /// Requests in progress whose answers can bring a length, and the offsets of the reads among them.
+    /// Requests in progress whose answers can bring a length, and the offsets of the reads among
+    /// them.
     questions: u32,
     reads: Vec<u64>,
     /// The kernel has got attributes or pages since the last notification.

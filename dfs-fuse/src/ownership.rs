@@ -42,8 +42,8 @@ pub(crate) fn check(
     Err(NotOwner(present.inode))
 }
 
-/// The metadata group knows only a caller's uid. Returns the uid that overcomes this refusal about a
-/// file of `owner`, if the thread's capabilities do.
+/// The metadata group knows only a caller's uid. Returns the uid that overcomes this refusal about
+/// a file of `owner`, if the thread's capabilities do.
 pub(crate) fn stand_in(thread: u32, owner: u32, refusal: ErrorCode) -> Option<u32> {
     let needed = if refusal == ErrorCode::NotPermitted {
         CAP_FOWNER

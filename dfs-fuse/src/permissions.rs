@@ -1,8 +1,8 @@
-//! The kernel's check of permission bits and access control lists, for opens that it has not checked
-//! or may have checked against an old mode.
+//! The kernel's check of permission bits and access control lists, for opens that it has not
+//! checked or may have checked against an old mode.
 //!
-//! It checks nothing for a file that it believes it has just created. And it keeps the old mode if it
-//! ignores the answer with the new one, as it does while the file is being written.
+//! It checks nothing for a file that it believes it has just created. And it keeps the old mode if
+//! it ignores the answer with the new one, as it does while the file is being written.
 
 use dfs_common::wire::namespace::Caller;
 use fuser::FileAttr;

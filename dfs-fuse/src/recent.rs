@@ -5,7 +5,8 @@
 //! This second request is answered from the first answer, without asking the cluster.
 //!
 //! Invariant: an answer is used once, for the very next request of the same thread, within
-//! [`KEEP`], and only if no change or callback has come through this mount since the first request arrived.
+//! [`KEEP`], and only if no change or callback has come through this mount since the first request
+//! arrived.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -129,8 +129,8 @@ impl Requests {
         &self.recent
     }
 
-    /// Runs `work` and passes its result to `answer`, exactly once. If the caller is killed before the
-    /// work ends, the result is dropped.
+    /// Runs `work` and passes its result to `answer`, exactly once. If the caller is killed before
+    /// the work ends, the result is dropped.
     pub(crate) fn serve<T, W, A>(&self, subject: Subject, work: W, answer: A)
     where
         T: Send + 'static,

@@ -2,8 +2,8 @@
 //!
 //! Its connections coordinate through a mapped file `NAME-shm`, partly without locks. Mappings are
 //! not shared memory between machines, so commits would be lost. Every connection holds a shared
-//! lock on one byte of that file. While another mount has that lock, this one refuses it, and SQLite
-//! reports that the database is locked.
+//! lock on one byte of that file. While another mount has that lock, this one refuses it, and
+//! SQLite reports that the database is locked.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,8 @@ impl Reason for OpenElsewhere {
 pub(crate) struct WalIndexes {
     /// Each with whether a refusal has been logged.
     files: Mutex<BTreeMap<InodeId, bool>>,
-    /// One connection at a time, so that a local holder of the lock proves that no other mount has it.
+    /// One connection at a time, so that a local holder of the lock proves that no other mount has
+    /// it.
     turn: tokio::sync::Mutex<()>,
 }
 

@@ -121,7 +121,7 @@ operations! {
     MetadataRequest {
         Read = "read", "lookups, attributes, listings";
         Change = "change", "changes of names and attributes";
-        Lease = "lease", "leases, holds and locks";
+        Lease = "lease", "leases, holds, locks and callbacks";
         Session = "session", "sessions of mounts: opening, renewing, closing";
         Heartbeat = "heartbeat", "heartbeats and reports of storage nodes";
         Consensus = "consensus", "messages between metadata servers";

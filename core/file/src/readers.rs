@@ -19,7 +19,8 @@ pub struct Readers {
     elsewhere: Elsewhere,
     /// Counts grants of the write lease.
     tenure: u64,
-    /// Changes that were made without waiting for a callback, and how many of them one has followed.
+    /// Changes that were made without waiting for a callback, and how many of them one has
+    /// followed.
     owed: u64,
     paid: u64,
     /// Callbacks that have begun and ended under the present lease.

@@ -26,6 +26,7 @@
 
 mod answers;
 mod cache;
+mod call;
 mod grant;
 mod listings;
 mod recent;
@@ -38,8 +39,9 @@ mod writes;
 
 pub use answers::{files, is_certain, subjects};
 pub use cache::{Asked, Changed, NamespaceCache, RunHeard};
+pub use call::{Call, CallState};
 pub use grant::{KEPT, ToWrite};
 pub use listings::Page;
 pub use shown::{Outdated, Shown};
-pub use table::{Access, Call, CallState, Claim, LeaseTable, ReadMark, Wait};
+pub use table::{Access, Claim, LeaseTable, ReadMark, Wait};
 pub use writes::WriteLeases;

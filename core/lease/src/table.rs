@@ -26,7 +26,7 @@ use lru::LruCache;
 
 use crate::grant::KEPT;
 use crate::recent::{Mark, RecentChanges};
-pub use callbacks::{Call, CallState};
+
 use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
 use leased::{Lease, Leased, Recalled, Writer};
 

@@ -34,8 +34,8 @@ pub enum CommandKind {
     EndSessions {
         sessions: Vec<SessionId>,
     },
-    /// Only in logs up to format 15: like `CheckedChange`, but it leaves to the caller's kernel what
-    /// depends on where a name leads, and on the caller's supplementary groups.
+    /// Only in logs up to format 15: like `CheckedChange`, but it leaves to the caller's kernel
+    /// what depends on where a name leads, and on the caller's supplementary groups.
     Change(ChangeRequest),
     /// Only in logs up to format 15: like `HeldChanges`, without premises.
     Changes(Vec<ChangeRequest>),

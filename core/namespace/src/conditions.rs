@@ -115,7 +115,8 @@ fn check_remover<R: Rows + ?Sized>(
         if row.uid != uid && is_guarded {
             return Err(Refusal::Sticky(inode).into());
         }
-        // Its `..` changes. The caller's groups are not known here, so only the plain case is refused.
+        // Its `..` changes. The caller's groups are not known here, so only the plain case is
+        // refused.
         if row.uid != uid && row.is_directory() && row.mode & WRITABLE_BY_OTHERS == 0 {
             return Err(Refusal::MoveOfOther(inode).into());
         }

@@ -58,7 +58,8 @@ impl Client {
         mount.show_present(&file).await;
     }
 
-    /// The kernel may have an older length or older pages of this open file than a callback gave it.
+    /// The kernel may have an older length or older pages of this open file than a callback gave
+    /// it.
     pub async fn refresh_kernel(&self, inode: InodeId) {
         if let Some(file) = self.mount().open_file(inode) {
             self.mount().show_present(&file).await;

@@ -1,8 +1,10 @@
-//! Has the other mounts that use a file bring their kernels up to date, and answers their callbacks.
+//! Has the other mounts that use a file bring their kernels up to date, and answers their
+//! callbacks.
 //!
 //! A change of a file that is open elsewhere waits for up to two callbacks. One before it has the
 //! others write back their stores, which would otherwise replace this later change. One after it
-//! drops their pages and gives them the new length. `dfs_file::readers` says when either is needless.
+//! drops their pages and gives them the new length. `dfs_file::readers` says when either is
+//! needless.
 //!
 //! Invariant: nothing that a callback waits for depends on another callback. So no turn of the file
 //! is held meanwhile, and pages that the kernel writes back are called for in the background.

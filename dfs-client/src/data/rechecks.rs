@@ -1,8 +1,8 @@
 //! Makes up for callbacks that this mount has missed.
 //!
-//! A callback is missed if this mount was silent, or if the writer was paused or could not reach the
-//! leader. Its change still recalls this mount's lease on the file. So an open file without a lease
-//! is checked once a second, until it has one again.
+//! A callback is missed if this mount was silent, or if the writer was paused or could not reach
+//! the leader. Its change still recalls this mount's lease on the file. So an open file without a
+//! lease is checked once a second, until it has one again.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

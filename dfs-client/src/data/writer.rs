@@ -233,7 +233,8 @@ impl Mount {
             .kernel_pages
             .written_back(file.inode, offset, data, (history, read));
         if is_covered && history.others > 0 {
-            // The kernel may not know of another mount's truncation, and a store never extends a file.
+            // The kernel may not know of another mount's truncation, and a store never extends a
+            // file.
             let end = usize::try_from(inner.length().saturating_sub(offset)).unwrap_or(usize::MAX);
             changed.retain_mut(|part| {
                 part.end = part.end.min(end);

@@ -30,7 +30,8 @@ pub(super) struct Known {
     pub(super) claims: Vec<Claim>,
     /// Locks that the group may have granted although no answer arrived. No process has them.
     pub(super) doubtful: Vec<FileLock>,
-    /// Who has had locks that this mount granted itself, and may have stored to mappings under them.
+    /// Who has had locks that this mount granted itself, and may have stored to mappings under
+    /// them.
     pub(super) earlier: Lockholders,
 }
 

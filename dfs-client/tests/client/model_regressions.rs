@@ -897,11 +897,10 @@ fn a_truncation_does_not_bring_back_what_others_wrote_over() {
     }
 }
 
-/// A mount has changed a file that it held, and the change was lost with the hold (seeds 1916582
-/// and 1973520).
-#[test]
-fn a_sync_of_the_mount_tells_of_refused_changes() {
-    let steps = [
+/// What two syncs return after a mount has extended a file that it held, and has lost the hold to
+/// these steps of another mount (seeds 1916582 and 1973520).
+fn syncs_after_a_late_extension(others: &[Step]) -> Vec<String> {
+    let before = [
         create(2),
         cut_to(2, 5 * MIB),
         // From the second create on, the mount answers by itself.
@@ -916,22 +915,28 @@ fn a_sync_of_the_mount_tells_of_refused_changes() {
             h: 1,
             len: 4 * MIB,
         },
-        Step::Rename { m: 0, f: 1, to: 0 },
-        Step::SyncAll { m: 2 },
-        Step::SyncAll { m: 2 },
     ];
-    let report = run(
-        &Program {
-            seed: 1,
-            steps: steps.to_vec(),
-        },
-        Servers::NEW,
-        true,
-    );
+    let steps = [&before, others, &[Step::SyncAll { m: 2 }, Step::SyncAll { m: 2 }]].concat();
+    let report = run(&Program { seed: 1, steps }, Servers::NEW, true);
     report.verdict.unwrap();
-    let syncs: Vec<&String> = report.log.iter().filter(|line| line.contains(" sync")).collect();
+    report.log.into_iter().filter(|line| line.contains(" sync")).collect()
+}
+
+#[test]
+fn a_sync_of_the_mount_tells_of_refused_changes() {
+    let how = How::Write;
+    let syncs = syncs_after_a_late_extension(&[Step::Open { m: 0, f: 1, how }, cut_to(0, 10)]);
     assert!(
         syncs[0].contains("HoldLost") && syncs.last().unwrap().ends_with("sync: 0"),
+        "{syncs:?}"
+    );
+}
+
+#[test]
+fn a_late_extension_of_a_file_that_was_only_renamed_is_accepted() {
+    let syncs = syncs_after_a_late_extension(&[Step::Rename { m: 0, f: 1, to: 0 }]);
+    assert!(
+        syncs.len() == 2 && syncs.iter().all(|sync| sync.ends_with("sync: 0")),
         "{syncs:?}"
     );
 }

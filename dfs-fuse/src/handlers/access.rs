@@ -1,11 +1,8 @@
 //! Repeats permission checks that the kernel has made on another inode, or on an older mode.
 
-use std::time::{Duration, Instant};
-
 use dfs_client::OpenMode;
 use dfs_common::wire::namespace::{Attributes, Caller};
 use dfs_common::{ErrorCode, InodeId, Result, ValidName};
-use parking_lot::Mutex;
 
 use super::answers::Answers;
 use crate::capabilities::AccessLists;
@@ -13,9 +10,6 @@ use crate::ownership;
 use crate::permissions::{self, EXECUTE, READ, Verdict, WRITE};
 
 const ACCESS_LIST: &[u8] = b"system.posix_acl_access";
-
-/// How long the kernel may take to start a call again.
-const RESTART_TIME: Duration = Duration::from_secs(1);
 
 /// Who has sent a request.
 #[derive(Clone, Copy, Debug)]
@@ -93,23 +87,5 @@ impl Answers {
             Some(uid) => change(self.ids.in_cluster(Caller { uid, ..requester.local })).await,
             None => Err(refused),
         }
-    }
-}
-
-/// Refused removals by callers in another pid namespace, whose capabilities this mount cannot see.
-/// `ESTALE` makes the kernel check the present inode, so a removal that comes again is allowed.
-#[derive(Debug, Default)]
-pub(super) struct Restarts(Mutex<Vec<((u32, InodeId), Instant)>>);
-
-impl Restarts {
-    fn is_repeated(&self, removal: (u32, InodeId)) -> bool {
-        let mut known = self.0.lock();
-        known.retain(|(_, at)| at.elapsed() < RESTART_TIME);
-        let place = known.iter().position(|(other, _)| *other == removal);
-        match place {
-            Some(place) => drop(known.swap_remove(place)),
-            None => known.push((removal, Instant::now())),
-        }
-        place.is_some()
     }
 }

@@ -9,7 +9,6 @@ use dfs_common::{FileHandleId, InodeId, ValidName};
 use fuser::{Errno, FileHandle, Generation, ReplyAttr, ReplyCreate, ReplyEntry};
 use parking_lot::Mutex;
 
-use super::access::Restarts;
 use crate::convert;
 use crate::directory::Directories;
 use crate::ids::Ids;
@@ -17,6 +16,7 @@ use crate::kernel::Kernel;
 use crate::moved::{self, Place, ShownNames, Verdict};
 use crate::open_files::Forcing;
 use crate::privileges::PrivilegedFiles;
+use crate::restarts::Restarts;
 use crate::stat::StatReply;
 use crate::wal::WalIndexes;
 
@@ -127,9 +127,9 @@ impl Answers {
         });
     }
 
-    /// Whether the kernel's pages must go before it gets these attributes. It would drop them itself,
-    /// but only after it has set the length, and another reader can get in between. A shorter length
-    /// is the exception: the kernel would ignore it after the notification.
+    /// Whether the kernel's pages must go before it gets these attributes. It would drop them
+    /// itself, but only after it has set the length, and another reader can get in between. A
+    /// shorter length is the exception: the kernel would ignore it after the notification.
     pub(super) fn has_outdated_pages(&self, attributes: &Attributes) -> bool {
         let is_shorter = || {
             self.kernel

@@ -45,7 +45,8 @@ impl Handlers {
                 return Ok((client.read(handle, offset, size).await?, None));
             }
             let data = client.read_pages(handle, offset, size).await?;
-            // A short read tells the kernel where the file ends, and it believes only the first one.
+            // A short read tells the kernel where the file ends, and it believes only the first
+            // one.
             if let Some(question) = question.as_mut().filter(|_| data.len() < size as usize) {
                 while data.is_empty() && question.follows_a_read() {
                     tokio::time::sleep(READ_PAUSE).await;

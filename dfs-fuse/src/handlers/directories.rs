@@ -106,7 +106,8 @@ impl Handlers {
                         may_keep(&answers.client, &mut showing, Some((inode, name)), attributes)
                     };
                     longest = longest.max(ttl);
-                    // The entries may be from an earlier request, and the kernel would take an old length even without keeping it.
+                    // The entries may be from an earlier request, and the kernel would take an old
+                    // length even without keeping it.
                     let attr = if ttl.is_zero() {
                         convert::withheld_attr(attributes)
                     } else {

@@ -172,7 +172,8 @@ impl Opener {
         }
     }
 
-    /// After `O_TRUNC` the kernel takes the file for empty, whatever another mount has written since.
+    /// After `O_TRUNC` the kernel takes the file for empty, whatever another mount has written
+    /// since.
     async fn truncated(&self, mut opened: Opened) -> Opened {
         let (inode, thread) = (opened.attributes.inode, self.requester.thread);
         let (attributes, forcing) = self.answers.forced(opened.attributes.clone(), thread, self.asked).await;
@@ -185,8 +186,8 @@ impl Opener {
         opened
     }
 
-    /// Takes the handle of a new file, which reads and writes. For appending and direct I/O the file
-    /// is opened again.
+    /// Takes the handle of a new file, which reads and writes. For appending and direct I/O the
+    /// file is opened again.
     async fn created(&self, (attributes, handle): (Attributes, FileHandleId)) -> Result<Opened> {
         let inode = attributes.inode;
         let mut opened = self.opened(attributes, handle, self.register(inode));

@@ -424,7 +424,8 @@ impl Shared {
             {
                 affected.push(attributes.inode);
                 self.note_volumes(session, [attributes]);
-                // A new file is leased even if its directory is busy, so that its open needs no report.
+                // A new file is leased even if its directory is busy, so that its open needs no
+                // report.
                 since = since.or(created.then_some(before));
             }
         }

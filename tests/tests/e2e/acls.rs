@@ -132,8 +132,9 @@ fn access_control_lists_are_obeyed_on_every_mount() {
     assert_eq!(run_in(&local, &line).expect_ok("the work").stdout.trim(), "ok");
 }
 
-/// A team's directory has a default list, which replaces the umask. Prints what `$1` has afterwards.
-/// `$2` is the same directory for the member of the team, whom the other arguments become.
+/// A team's directory has a default list, which replaces the umask. Prints what `$1` has
+/// afterwards. `$2` is the same directory for the member of the team, whom the other arguments
+/// become.
 const TEAM: &str = r#"
 set -eu
 mkdir "$1"; chown 1501:2000 "$1"; chmod 2770 "$1"

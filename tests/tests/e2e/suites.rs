@@ -8,12 +8,16 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use dfs_tests::{DevCluster, shell};
+use dfs_tests::{DevCluster, dfs, shell};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 /// Runs the tests of `pjdfstest` whose names contain one of the patterns, or all of them, in a new
 /// directory below `mount`. Returns the summary. No test may fail.
 fn pjdfstest(cluster: &DevCluster, mount: &Path, patterns: &[&str]) -> String {
+    pjdfstest_except(cluster, mount, patterns, |_| false)
+}
+
+fn pjdfstest_except(cluster: &DevCluster, mount: &Path, patterns: &[&str], may_fail: fn(&str) -> bool) -> String {
     const CONFIGURATION: &str = r#"
         [features]
         posix_fallocate = {}
@@ -47,12 +51,15 @@ fn pjdfstest(cluster: &DevCluster, mount: &Path, patterns: &[&str]) -> String {
     let text = String::from_utf8_lossy(&found.stdout);
     // The list of the cases that passed would hide the others in a shortened log.
     let others: Vec<&str> = text.lines().filter(|line| !line.ends_with(" ok")).collect();
+    let failed = others.iter().filter_map(|line| line.strip_suffix("FAILED"));
+    let mut failed = failed.map(str::trim).peekable();
     assert!(
-        !text.contains("FAILED") && found.status.success(),
+        (found.status.success() || failed.peek().is_some()) && failed.all(may_fail),
         "{}",
         others.join("\n")
     );
-    text.lines().last().unwrap_or_default().to_owned()
+    let summary = others.iter().find(|line| line.starts_with("Summary"));
+    summary.map(ToString::to_string).unwrap_or_default()
 }
 
 /// `pjdfstest` checks every errno and every time that POSIX demands of calls with names and
@@ -63,6 +70,42 @@ fn pjdfstest_finds_nothing() {
     let summary = pjdfstest(&cluster, &cluster.mount, &[]);
     // The others need a file system that can be mounted read-only, or another kernel.
     assert!(summary.contains(" 384 passed"), "{summary}");
+}
+
+#[test]
+fn pjdfstest_finds_nothing_in_a_volume() {
+    let cluster = DevCluster::up();
+    let volume = cluster.mount.join("volume");
+    let _ = dfs(["volume", "create", volume.to_str().unwrap(), "--bytes", "8T"]).expect_ok("volume create");
+    fs::set_permissions(&volume, Permissions::from_mode(0o755)).unwrap();
+    let summary = pjdfstest(&cluster, &volume, &[]);
+    assert!(summary.contains(" 384 passed"), "{summary}");
+}
+
+/// Only a trusted host may make device nodes and setgid programs.
+#[test]
+fn pjdfstest_finds_nothing_else_on_a_mapped_host() {
+    let mut cluster = DevCluster::up();
+    let home = cluster.local().join("box");
+    let add = [
+        "host",
+        "add",
+        "box",
+        "--uids",
+        "0-65535:300000",
+        "--to",
+        home.to_str().unwrap(),
+    ];
+    let _ = cluster.admin(&add).expect_ok("host add");
+    fs::set_permissions(&cluster.mount, Permissions::from_mode(0o777)).unwrap();
+    let mount = cluster.mount_as(&home);
+    let needs_trust = |case: &str| {
+        ["::block", "::char", "::clear_isgid_bit"]
+            .iter()
+            .any(|end| case.ends_with(end))
+    };
+    let summary = pjdfstest_except(&cluster, &mount, &[], needs_trust);
+    assert!(summary.contains(" 297 passed"), "{summary}");
 }
 
 /// The suite's paths lead through a symbolic link that points to two mounts in turn. So one mount

@@ -1,58 +1,14 @@
 //! Callbacks travel with the recalls, and end like them: with the mount's answer, or with its
 //! leases. A mount that has missed one begins a new run, and then checks all its open files.
 
-use dfs_common::wire::callback::{CallbackDone, CallbackKind, FileUse};
-use dfs_common::{InodeId, SessionId};
+use dfs_common::wire::callback::CallbackDone;
 
 use super::LeaseTable;
 use super::holder::RecallKind;
+use crate::call::{Call, CallState};
 
 /// Answers of one session that are kept. Only those of callers that gave up pile up.
 const ANSWERS_MAX: usize = 1_024;
-
-/// A callback to one session.
-#[derive(Clone, Copy, Debug)]
-pub struct Call {
-    session: SessionId,
-    inode: InodeId,
-    kind: CallbackKind,
-    /// The run in which it was queued, and its number.
-    queued: Option<(u64, u64)>,
-}
-
-impl Call {
-    #[must_use]
-    pub const fn new(session: SessionId, inode: InodeId, kind: CallbackKind) -> Self {
-        Self {
-            session,
-            inode,
-            kind,
-            queued: None,
-        }
-    }
-
-    #[must_use]
-    pub const fn session(&self) -> SessionId {
-        self.session
-    }
-}
-
-/// How far a [`Call`] has got.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CallState {
-    /// It was queued just now. The session's leases last this long.
-    Queued {
-        longest_ms: u64,
-    },
-    Waiting {
-        longest_ms: u64,
-    },
-    Answered(FileUse),
-    /// The session's leases ended before it answered.
-    Silent,
-    /// The session has no leases, and will begin a new run.
-    Absent,
-}
 
 impl LeaseTable {
     /// Queues a callback unless that has been done, and returns its state.
@@ -98,7 +54,9 @@ impl LeaseTable {
 
 #[cfg(test)]
 mod tests {
+    use dfs_common::wire::callback::{CallbackKind, FileUse};
     use dfs_common::wire::lease::{GrantOrder, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls};
+    use dfs_common::{InodeId, SessionId};
 
     use super::*;
 
