@@ -68,6 +68,12 @@ impl Client {
         self.write_from(handle, (offset, &data), Origin::CallAtOffset).await
     }
 
+    /// Like [`Client::write`], at the end even if the handle was not opened for appending. `offset`
+    /// is where the caller's cache has put the data.
+    pub async fn write_at_end(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {
+        self.write_from(handle, (offset, &data), Origin::CallAtEnd).await
+    }
+
     /// Writes back pages that a program has changed through a memory mapping. Bytes that the
     /// program has not changed do not replace what other mounts have written there.
     pub async fn write_mapped(&self, handle: FileHandleId, offset: u64, data: Bytes) -> Result<u32> {

@@ -44,8 +44,16 @@ pub(crate) enum Origin {
     Call,
     /// One that does not append, whatever its handle was opened for.
     CallAtOffset,
+    /// One that appends, whatever its handle was opened for.
+    CallAtEnd,
     /// The kernel writes back pages that a program has changed through a mapping.
     Mapping,
+}
+
+impl Origin {
+    fn appends(self, handle: &Handle) -> bool {
+        self == Self::CallAtEnd || (self == Self::Call && handle.mode.append)
+    }
 }
 
 /// The result of an attempt to add a write to the buffer.
@@ -137,7 +145,7 @@ impl Mount {
                 has_called: false,
             };
             // The kernel may write back a mapped page through any handle.
-            let append = handle.mode.append && origin == Origin::Call;
+            let append = origin.appends(handle);
             let at = (!append).then_some(offset);
             let need = if append { Need::Certain } else { Need::IfPossible };
             let mut drawn = self.draw(file, (at, data.len() as u64), deadline).await?;
@@ -266,7 +274,7 @@ impl Mount {
             Streak::Begins
         };
         let length = inner.length();
-        let append = handle.mode.append && origin == Origin::Call;
+        let append = origin.appends(handle);
         let at = if append { length } else { offset };
         let end = at.saturating_add(data.len() as u64);
         if end > file.layout.max_length_bytes() {

@@ -108,7 +108,8 @@ impl Handlers {
             let written = if is_mapped {
                 client.write_mapped(handle, offset, data).await?
             } else if transfer.has(libc::O_APPEND) {
-                client.write(handle, offset, data).await?
+                // F_SETFL can set and clear the flag after the open.
+                client.write_at_end(handle, offset, data).await?
             } else {
                 client.write_at(handle, offset, data).await?
             };

@@ -7,7 +7,7 @@ use dfs_tests::{DevCluster, run};
 
 /// Prints a line for each broken promise. The arguments are one directory on two mounts.
 const PROGRAM: &str = r#"
-import mmap, os, sys, time
+import fcntl, mmap, os, sys, time
 here, there = sys.argv[1:]
 
 def new(name, how):
@@ -65,6 +65,15 @@ for number in range(1, 11):
 if child == 0: os._exit(0)
 os.waitpid(child, 0)
 expect(time.time() - began < 20, "truncated: the mounts wait for each other")
+
+# A descriptor that appends since F_SETFL, as after fdopen(3), finds the end after a truncation.
+with open(f"{here}/flagged", "w+b", 0) as file:
+    file.write(b"x" * 5000)
+    mapped = mmap.mmap(file.fileno(), 0)
+    fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+    os.truncate(f"{there}/flagged", 3)
+    file.write(b"y")
+    expect(mapped[:5] == b"xxxy\0" and os.pread(file.fileno(), 9, 0) == b"xxxy", "flagged: misplaced")
 
 # `cp` skips what SEEK_DATA calls a hole.
 with open(f"{here}/sparse", "w+b") as file:

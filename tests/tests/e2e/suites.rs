@@ -78,7 +78,10 @@ fn pjdfstest_finds_nothing_in_a_volume() {
     let volume = cluster.mount.join("volume");
     let _ = dfs(["volume", "create", volume.to_str().unwrap(), "--bytes", "8T"]).expect_ok("volume create");
     fs::set_permissions(&volume, Permissions::from_mode(0o755)).unwrap();
-    let summary = pjdfstest(&cluster, &volume, &[]);
+    // The paths of its sockets must fit into 108 bytes.
+    let short = cluster.mount.with_file_name("v");
+    symlink(&volume, &short).unwrap();
+    let summary = pjdfstest(&cluster, &short, &[]);
     assert!(summary.contains(" 384 passed"), "{summary}");
 }
 
@@ -86,7 +89,8 @@ fn pjdfstest_finds_nothing_in_a_volume() {
 #[test]
 fn pjdfstest_finds_nothing_else_on_a_mapped_host() {
     let mut cluster = DevCluster::up();
-    let home = cluster.local().join("box");
+    // The paths of its sockets must fit into 108 bytes.
+    let home = cluster.mount.with_file_name("b");
     let add = [
         "host",
         "add",
@@ -98,7 +102,7 @@ fn pjdfstest_finds_nothing_else_on_a_mapped_host() {
     ];
     let _ = cluster.admin(&add).expect_ok("host add");
     fs::set_permissions(&cluster.mount, Permissions::from_mode(0o777)).unwrap();
-    let mount = cluster.mount_as(&home);
+    let mount = cluster.mount_with(&home, "m", &[]);
     let needs_trust = |case: &str| {
         ["::block", "::char", "::clear_isgid_bit"]
             .iter()
