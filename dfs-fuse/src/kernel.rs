@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::open_files::{OpenFile, OpenFiles};
+use crate::open_files::{OpenFile, OpenFiles, Question};
 use crate::recent::Recent;
 use crate::{notifications, processes};
 
@@ -33,6 +33,9 @@ const QUEUE_PATIENCE: Duration = Duration::from_millis(50);
 
 /// Far longer than a truncation takes that waits for no other one.
 const TRUNCATION_PATIENCE: Duration = Duration::from_millis(400);
+
+/// How often a read beyond the end waits for others. Other threads may never stop reading.
+const EARLIER_READS: u32 = 16;
 
 /// How long the reads that delay the report of a close are waited for.
 const READS_PATIENCE: Duration = Duration::from_secs(2);
@@ -147,6 +150,23 @@ impl Kernel {
         for &thread in self.threads.get_or_init(processes::fuse_threads) {
             if Some(thread) != processes::own_thread() {
                 processes::has_run(thread).await;
+            }
+        }
+    }
+
+    /// Holds back the answer to a read beyond the end, until its thread has read what lies before.
+    /// The kernel would take that offset for the length, and ignore the read that has the true end.
+    pub(crate) async fn wait_for_earlier_reads(&self, question: &Question, thread: u32) {
+        for _ in 0..EARLIER_READS {
+            while question.follows_a_read() {
+                sleep(PAUSE).await;
+            }
+            // The thread may ask for another page only after that answer.
+            let answered = question.others_answered();
+            processes::has_run(thread).await;
+            self.requests_arrived().await;
+            if !question.follows_a_read() && question.others_answered() == answered {
+                return;
             }
         }
     }

@@ -99,6 +99,7 @@ struct State {
     /// them.
     questions: u32,
     reads: Vec<u64>,
+    answered: u64,
     /// The kernel has got attributes or pages since the last notification.
     is_answered: bool,
     /// The latest answer that the kernel takes, unless a notification comes before its thread runs.
@@ -292,6 +293,11 @@ pub(crate) struct Question {
 }
 
 impl Question {
+    /// Changes with each answer about the file.
+    pub(crate) fn others_answered(&self) -> u64 {
+        self.file.0.lock().answered
+    }
+
     /// Whether a read of earlier pages is in progress.
     pub(crate) fn follows_a_read(&self) -> bool {
         self.file.0.lock().reads.iter().any(|&other| Some(other) < self.offset)
@@ -302,6 +308,7 @@ impl Drop for Question {
     fn drop(&mut self) {
         let mut state = self.file.0.lock();
         state.questions -= 1;
+        state.answered += 1;
         state.is_answered = true;
         if let Some(at) = state.reads.iter().position(|&offset| Some(offset) == self.offset) {
             state.reads.swap_remove(at);

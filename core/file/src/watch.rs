@@ -21,6 +21,8 @@ pub struct Watch {
     callbacks: u64,
     /// The kernel has the length that this many changes by other mounts left.
     pub length_as_of: u64,
+    /// The length that the kernel was last told outside an answer.
+    pub told_bytes: Option<u64>,
     /// How often the mount had lost its leases when it last checked this file.
     pub checked_as_of: u64,
     /// The file was opened for reading and writing, so programs may store to its pages.

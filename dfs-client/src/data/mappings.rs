@@ -84,11 +84,14 @@ impl Mount {
             .await;
     }
 
-    /// The same, but it keeps pages that are current.
+    /// The same, but only what callbacks have not done. A needless notification could make the
+    /// kernel ignore an answer.
     pub(super) async fn refresh_outdated(&self, file: &Arc<FileState>, length_bytes: u64) {
         if Self::has_outdated_pages(file) {
-            self.refresh_kernel(file, Some(length_bytes)).await;
-        } else if let Some(kernel) = self.session.kernel() {
+            return self.refresh_kernel(file, Some(length_bytes)).await;
+        }
+        let told_bytes = file.inner.lock().watch.told_bytes.replace(length_bytes);
+        if let Some(kernel) = self.session.kernel().filter(|_| told_bytes != Some(length_bytes)) {
             let what = Refresh {
                 drops_pages: false,
                 length_bytes: Some(length_bytes),
@@ -102,6 +105,7 @@ impl Mount {
         let page_drop = {
             let mut inner = file.inner.lock();
             let others = inner.history(file.session).others;
+            inner.watch.told_bytes = length_bytes.or(inner.watch.told_bytes);
             inner.watch.has_pages().then(|| inner.watch.begin_drop(others))
         };
         let what = Refresh {

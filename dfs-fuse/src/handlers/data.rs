@@ -1,7 +1,6 @@
 //! Contents of open files.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use dfs_client::{Allocation, Seek, SyncScope};
 use dfs_common::{FileHandleId, InodeId};
@@ -13,9 +12,6 @@ use crate::operation::Operation;
 use crate::privileges::remove_capability;
 use crate::requests::Subject;
 use crate::transfer::Transfer;
-
-/// Pause between two checks whether an earlier read has ended.
-const READ_PAUSE: Duration = Duration::from_millis(1);
 
 impl Handlers {
     pub(crate) fn read(
@@ -30,12 +26,8 @@ impl Handlers {
         let client = self.client.clone();
         let subject = Subject::reading(request, Operation::Read, inode).of_bytes(size);
         let times = self.times;
-        let file = self
-            .answers
-            .kernel
-            .files
-            .get(inode)
-            .filter(|_| !transfer.bypasses_pages);
+        let kernel = Arc::clone(&self.answers.kernel);
+        let file = kernel.files.get(inode).filter(|_| !transfer.bypasses_pages);
         let mut question = file.map(|file| file.ask(request.pid(), Some(offset..offset.saturating_add(size.into()))));
         let work = async move {
             if !transfer.has(libc::O_NOATIME) {
@@ -48,8 +40,8 @@ impl Handlers {
             // A short read tells the kernel where the file ends, and it believes only the first
             // one.
             if let Some(question) = question.as_mut().filter(|_| data.len() < size as usize) {
-                while data.is_empty() && question.follows_a_read() {
-                    tokio::time::sleep(READ_PAUSE).await;
+                if data.is_empty() {
+                    kernel.wait_for_earlier_reads(question, subject.thread()).await;
                 }
                 question.length_bytes = Some(offset + data.len() as u64);
             }

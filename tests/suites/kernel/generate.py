@@ -12,7 +12,7 @@ LOOKS = ["read", "sendfile", "splice", "load", "seek_end", "seek_data", "fstat",
 ATOMIC = ["write", "append", "store", "truncate", "allocate", "punch", "open", "unlink", "rename", "chmod", "lock"]
 OTHERS = ["write_at_end", "copy", "fsync", "msync", "mmap", "munmap", "unlock", "close", "link", "kill"]
 # Several calls, as programs often combine them.
-HABITS = ["locked_append", "locked_store", "store_in_listing", "rival_creations", "rival_removals"]
+HABITS = ["locked_append", "locked_store", "store_in_listing", "rival_creations", "rival_removals", "copy_after_cut"]
 KINDS = LOOKS + ATOMIC + OTHERS + HABITS
 
 
@@ -117,6 +117,12 @@ class Generator:
             self.add("list_some", process)
         self.add("msync", process, slot=0)
         self.add("read", process, slot=0, at=at, count=count)
+
+    def copy_after_cut(self, process):
+        other = self.elsewhere(process)
+        self.add("write", process, slot=0, at=4 * PAGE, count=PAGE)
+        self.add("truncate", other, slot=0)
+        self.add(self.random.choice(["sendfile", "splice"]), process, slot=0, at=0, count=MAPPED_BYTES)
 
     def rival_creations(self, process):
         rivals, name = [process, self.elsewhere(process)], NAMES[-1]
