@@ -185,6 +185,12 @@ impl DirtyBuffer {
         waiting.chain(self.flying.values().map(|slab| slab.first_write)).min()
     }
 
+    /// When that write was made.
+    pub fn oldest_ms(&self) -> Option<u64> {
+        let waiting = self.waiting.values().map(|slab| slab.since_ms);
+        waiting.chain(self.flying.values().map(|slab| slab.since_ms)).min()
+    }
+
     /// Slabs that may be sent now, because no older copy is in flight and they are full, at least
     /// `age_ms` old, or have a write up to `up_to`.
     pub fn ready(&self, now_ms: u64, age_ms: u64, up_to: WriteNumber) -> Vec<SlabIndex> {

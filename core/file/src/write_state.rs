@@ -48,6 +48,11 @@ impl Alone {
         (now.others, now.cut) == (self.others, self.cut)
     }
 
+    /// Whether another mount has written to the file or truncated it since.
+    pub fn is_changed(self, attributes: &Attributes) -> bool {
+        changes_by_others(attributes, self.own) != self.others
+    }
+
     /// Whether another mount has extended or truncated the file since.
     pub fn is_overtaken(self, attributes: &Attributes) -> bool {
         let now = Self::of(attributes, self.own);

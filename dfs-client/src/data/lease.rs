@@ -50,6 +50,13 @@ const HOLDER_PATIENCE: Duration = WRITE_BACK.saturating_add(Duration::from_secs(
 /// for the lease.
 const WAIVED: Duration = Duration::from_secs(5);
 
+/// A buffered write of this age should have been sent, and its lease may have passed to another
+/// mount.
+const LATE_MS: u64 = 800;
+
+/// For this long, a file that the group does not know may be one whose creation is on its way.
+const GONE: Duration = Duration::from_secs(1);
+
 /// How long the leases on written files may take when the hold on them ends.
 const LEASE_HELD: Duration = Duration::from_millis(300);
 
@@ -148,14 +155,26 @@ impl Mount {
     /// Whether the slab lies where it belongs. That can change whenever its sender waits.
     pub(super) fn is_in_place(&self, file: &FileState, slab: &Slab) -> bool {
         // In this order: a task that gets the lease back marks lost writes before it is covered.
-        (Self::is_within(file, slab.end()) || self.session.covers(file.inode)) && !is_lost(file, slab)
+        (self.needs_no_lease(file, slab) || self.session.covers(file.inode)) && !is_lost(file, slab)
     }
 
-    /// Called before a slab is sent. If it extends the file and the lease has expired since it was
-    /// written, checks that no other mount has changed the file's length. Waits for the metadata
-    /// group as long as the session lives.
+    /// Overwrites go on while the metadata group is away. But a late one could replace what another
+    /// mount has written since it took the lease.
+    fn needs_no_lease(&self, file: &FileState, slab: &Slab) -> bool {
+        let may_be_older = self.is_late(slab.since_ms) && file.inner.lock().lease.alone.is_some();
+        Self::is_within(file, slab.end()) && (!may_be_older || self.session.is_leader_away())
+    }
+
+    fn is_late(&self, written_ms: u64) -> bool {
+        self.now_ms().saturating_sub(written_ms) >= LATE_MS
+    }
+
+    /// Called before a slab is sent. If the lease has expired since it was written, checks that no
+    /// other mount has overtaken it. One that extends the file waits for the metadata group as long
+    /// as the session lives.
     pub(super) async fn check_end(self: &Arc<Self>, file: &Arc<FileState>, slab: &Slab) -> Result<()> {
         let mut progress = file.progress.subscribe();
+        let mut gone_since = None;
         loop {
             if self.is_in_place(file, slab) {
                 return Ok(());
@@ -164,18 +183,35 @@ impl Mount {
                 return Err(overtaken(file));
             }
             self.check_session(file)?;
-            tokio::select! {
+            let is_within = Self::is_within(file, slab.end());
+            let granted = || {
+                if is_within {
+                    Instant::now() + PATIENCE
+                } else {
+                    self.deadline()
+                }
+            };
+            let error = tokio::select! {
                 biased;
-                _turn = file.lease_turn.lock() => match self.regain(file, self.deadline(), self.deadline()).await {
+                _turn = file.lease_turn.lock() => match self.regain(file, granted(), self.deadline()).await {
                     Ok(_) if is_lost(file, slab) => return Err(overtaken(file)),
                     Ok(_) => return Ok(()),
                     Err(error) if !self.session.is_leased() => return Err(error),
-                    Err(error) => tracing::info!(inode = file.inode.0, "the end of the file is not known: {error}"),
+                    Err(error) => error,
                 },
                 // The task that has the turn may be waiting for this slab.
-                _ = progress.changed() => {}
-                () = tokio::time::sleep(LOOK_EVERY) => {}
+                _ = progress.changed() => continue,
+                () = tokio::time::sleep(LOOK_EVERY) => continue,
+            };
+            // The group has refused the file's creation, or has removed the file.
+            if error.code == ErrorCode::StaleInode && gone_since.get_or_insert_with(Instant::now).elapsed() >= GONE {
+                return Err(error);
             }
+            tracing::info!(inode = file.inode.0, "the end of the file is not known: {error}");
+            if is_within {
+                self.session.note_leader_away();
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
@@ -232,7 +268,8 @@ impl Mount {
     }
 
     /// If another mount has extended or truncated the file since this one lost the lease, nobody
-    /// can tell where the buffered writes belong that extend it.
+    /// can tell where the buffered writes belong that extend it. After any change, late writes
+    /// could replace newer ones.
     fn drop_overtaken(&self, file: &FileState) {
         let dropped = {
             let mut inner = file.inner.lock();
@@ -241,15 +278,20 @@ impl Mount {
                 return;
             };
             let is_overtaken = alone.is_overtaken(&inner.attributes) && !planted::is(Bug::OvertakenSent);
-            if inner.dirty.end() <= alone.length_bytes || !is_overtaken {
+            let is_late = inner.dirty.oldest_ms().is_some_and(|since_ms| self.is_late(since_ms));
+            let end = if is_late && alone.is_changed(&inner.attributes) && !planted::is(Bug::OvertakenSent) {
+                0
+            } else if is_overtaken && inner.dirty.end() > alone.length_bytes {
+                alone.length_bytes
+            } else {
                 return;
-            }
+            };
             let error = overtaken(file);
             tracing::error!(inode = file.inode.0, "{error}");
             inner.lose(error);
             let lost = Overtaken {
                 write: inner.dirty.last_write(),
-                end: alone.length_bytes,
+                end,
             };
             inner.lease.overtaken = Some(lost);
             inner.dirty.drop_beyond(lost.end)
@@ -412,5 +454,5 @@ fn is_lost(file: &FileState, slab: &Slab) -> bool {
 }
 
 fn overtaken(file: &FileState) -> Error {
-    Reason::AppendOvertaken(file.inode).into()
+    Reason::WritesOvertaken(file.inode).into()
 }

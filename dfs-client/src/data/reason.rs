@@ -63,11 +63,8 @@ pub(crate) enum Reason {
     RewriteOvertaken(InodeId),
 
     // Written data is lost.
-    #[error(
-        "inode {0}: the last appended bytes are lost, since another mount extended or truncated the file while this one \
-         did not answer"
-    )]
-    AppendOvertaken(InodeId),
+    #[error("inode {0}: the last writes are lost, since another mount changed the file while this one did not answer")]
+    WritesOvertaken(InodeId),
     #[error(
         "inode {inode} chunk {chunk} block {block}: written bytes are gone, and the file was cut too often since then \
          to tell why"
@@ -155,7 +152,7 @@ impl dfs_common::Reason for Reason {
             | Self::PunchOvertaken(_)
             | Self::RewriteOvertaken(_)
             | Self::TimedOut(_) => ErrorCode::Timeout,
-            Self::AppendOvertaken(_)
+            Self::WritesOvertaken(_)
             | Self::LostInCuts { .. }
             | Self::LostAroundHole { .. }
             | Self::LostBeforeCut { .. }

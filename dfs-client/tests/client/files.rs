@@ -450,17 +450,28 @@ async fn opens_are_reported_and_the_kernel_keeps_only_what_nobody_else_changed()
 async fn the_kernel_keeps_its_pages_beside_own_writes_and_not_beside_those_of_others() {
     let mut setup = setup().await;
     let (a, b) = (setup.client().await, setup.client().await);
-    let (inode, handle) = create(&a, "pages").await;
     let write = async |client: &Client, handle| {
         // Writes within a tick have one time.
         tokio::time::sleep(Duration::from_millis(15)).await;
+        let began = std::time::Instant::now();
         client.write(handle, 0, Bytes::from_static(b"abc")).await.unwrap();
+        let took = began.elapsed();
         client.flush(handle).await.unwrap();
+        took
     };
-    write(&a, handle).await;
-    let shown = a.attributes(inode).await.unwrap();
-    a.shows(&shown);
-    write(&a, handle).await;
+    // After a write of over 2 ms, as on a busy machine, the pages are rightly dropped.
+    let mut attempt = 0;
+    let (inode, shown) = loop {
+        let (inode, handle) = create(&a, &format!("pages-{attempt}")).await;
+        let first = write(&a, handle).await;
+        let shown = a.attributes(inode).await.unwrap();
+        a.shows(&shown);
+        if first.max(write(&a, handle).await) < Duration::from_millis(2) {
+            break (inode, shown);
+        }
+        attempt += 1;
+        assert!(attempt < 100, "no write is quick");
+    };
     for _ in 0..2 {
         let mut present = a.attributes(inode).await.unwrap();
         assert!(present.mtime > shown.mtime);

@@ -106,6 +106,35 @@ for round in range(2):
 }
 
 #[test]
+fn what_a_paused_mount_had_buffered_replaces_nothing_newer_and_its_loss_is_reported() {
+    const PROGRAM: &str = r#"
+files = {name: os.open(f"{here}/{name}", os.O_RDWR | os.O_CREAT) for name in ("written", "truncated", "read")}
+for file in files.values():
+    os.write(file, b"0123456789")
+    os.fsync(file)
+for file in files.values(): os.pwrite(file, b"old", 2)
+taken = os.open(f"{here}/taken", os.O_WRONLY | os.O_CREAT)
+os.write(taken, b"first")
+with paused():
+    with open(f"{there}/written", "r+b") as file: file.write(b"newer!")
+    os.truncate(f"{there}/truncated", 0)
+    get(f"{there}/read")
+    # The creation may have been reported in time.
+    is_taken = not fails(os.mknod, f"{there}/taken")
+assert [fails(os.fsync, file) for file in files.values()] == ["EIO", "EIO", None]
+for mount in (here, there):
+    assert [get(f"{mount}/{name}") for name in files] == [b"newer!6789", b"", b"01old56789"]
+began = time.time()
+assert bool(fails(os.fsync, taken)) == is_taken
+fails(os.close, taken)
+assert time.time() - began < 20, "the writes to a file that was never created are sent for ever"
+"#;
+    let mut cluster = DevCluster::up();
+    let there = cluster.mount_again();
+    run_on(&cluster, &there, PROGRAM);
+}
+
+#[test]
 fn a_mount_that_slept_breaks_only_the_handles_that_lost_something_and_occupies_no_other_volume() {
     const PROGRAM: &str = r#"
 names = ("same", "changed", "written", "locked", "removed")
