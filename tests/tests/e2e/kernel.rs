@@ -1,6 +1,7 @@
 //! Random programs on three mounts, with the kernel's caches in between (tests/suites/kernel).
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::thread;
@@ -44,8 +45,9 @@ fn random_programs_pass_while_servers_are_killed() {
     fs::create_dir(cluster.mount.join("plain")).unwrap();
     let volume = cluster.mount.join("volume");
     let _ = dfs(["volume", "create", volume.to_str().unwrap(), "--bytes", "1G"]).expect_ok("volume create");
+    fs::set_permissions(&volume, Permissions::from_mode(0o755)).unwrap();
     let mut victims = SERVERS.into_iter().cycle();
-    for (directory, seed) in [("plain", seed), ("volume", seed + 1_000_000)] {
+    for (directory, seed) in [("volume", seed + 1_000_000), ("plain", seed)] {
         let mut programs = start(&cluster, &mounts, directory, seed, seconds / 2);
         let mut kills = 0;
         while programs.try_wait().unwrap().is_none() {
