@@ -7,7 +7,7 @@ It allows two things that a local file system does not (docs/LIMITS.md):
 
 - A store to a mapping reaches other mounts only with a sync, a close or the hand-over of a lock.
 - A mount that has not asked about a file since another one truncated it may use the old length in a
-  call that overlaps another call.
+  call that overlaps another call. The pages that such a call has read stay until the mount asks.
 """
 
 import copy
@@ -19,6 +19,9 @@ from calls import FILLERS, MAPPED_BYTES, PAGE, mount_of, pattern, uid_of
 LOOKS = {"read", "sendfile", "splice", "load", "seek_end", "seek_data", "fstat", "stat", "list", "list_some"}
 # These make the kernel ask for the length.
 ASKS = {"read", "seek_end", "fstat"}
+
+# These read pages without asking.
+PAGE_READS = {"sendfile", "splice", "load", "store"}
 
 with open("/proc/sys/fs/protected_regular") as setting:
     PROTECTS_REGULAR = int(setting.read()) > 0
@@ -51,6 +54,8 @@ class File:
     stores: dict = field(default_factory=dict)
     # By mount, the length from before another mount's truncation.
     old_lengths: dict = field(default_factory=dict)
+    # The mounts whose kernels may have ignored the read that had the new end.
+    crossed: set = field(default_factory=set)
 
     def forget_stores(self, is_over):
         self.stores = {at: store for at, store in self.stores.items() if not is_over(at, store)}
@@ -146,6 +151,7 @@ class State:
     def copy(self, process, slot, at, count, to_slot, to):
         source, target = self.file(process, slot, "r", "rw", "ra"), self.file(process, to_slot, "w", "rw")
         need(source is not target and source.is_plain(at, count, mount_of(process)))
+        need(mount_of(process) not in source.crossed)
         data = source.content[at : at + count]
         if data:
             target.put(to, data)
@@ -372,13 +378,15 @@ class Model:
         def fitting(is_lenient):
             def fits(way, call):
                 file = way[0].files.get(way[0].subject(call))
-                old_length = file.old_lengths.get(mount_of(call.process), 0) if file and is_lenient else 0
+                mount = mount_of(call.process)
+                may_be_old = file and (len(calls) > 1 or (call.name in PAGE_READS and mount in file.crossed))
+                old_length = file.old_lengths.get(mount, 0) if may_be_old and is_lenient else 0
                 return sees(around[id(way[0])], call, results[call.process], old_length)
 
             return [way[-1] for way in explained if all(fits(way, call) for call in looks)]
 
         states = fitting(False)
-        if not states and len(calls) > 1:
+        if not states:
             states = fitting(True)
             self.excused += bool(states)
         if not states:
@@ -386,12 +394,16 @@ class Model:
         self.states = [state for at, state in enumerate(states) if state not in states[:at]]
         for state in self.states:
             state.round += 1
-            if (
-                len(calls) == 1
-                and calls[0].name in ASKS
-                and state.descriptor(calls[0].process, calls[0].arguments["slot"]).access != "ra"
-            ):
-                state.files[state.subject(calls[0])].old_lengths.pop(mount_of(calls[0].process), None)
+            for call in calls:
+                descriptor = state.descriptors.get((call.process, call.arguments.get("slot")))
+                file, mount = descriptor and state.files[descriptor.file], mount_of(call.process)
+                if not file or mount not in file.old_lengths:
+                    continue
+                if len(calls) > 1 and call.name in PAGE_READS | {"read"}:
+                    file.crossed.add(mount)
+                elif len(calls) == 1 and call.name in ASKS and descriptor.access != "ra":
+                    del file.old_lengths[mount]
+                    file.crossed.discard(mount)
         return True
 
     def expectation(self, calls, courses):
