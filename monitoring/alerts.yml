@@ -47,7 +47,7 @@ groups:
   - name: dfs-nodes
     rules:
       - alert: DfsNodeDown
-        expr: up{job="dfs", role=~"meta|storage"} == 0
+        expr: up{job="dfs", role=~"meta|storage|keys"} == 0
         for: 10s
         labels:
           severity: ticket
@@ -196,3 +196,46 @@ groups:
         annotations:
           summary: "{{ $value }} certificates in use are not being renewed"
           description: "dfs health detail names them, and dfs keys status shows whether key servers can renew."
+
+  - name: dfs-keys
+    rules:
+      - alert: DfsKeysUnavailable
+        expr: dfs_keys_available == 0
+        for: 10s
+        labels:
+          severity: page
+        annotations:
+          summary: "No key server hands out keys"
+          description: "Nobody can mount, and running mounts get no new keys. Next: dfs health detail names the cause."
+      - alert: DfsKeyServerOutside
+        expr: dfs_key_servers_down > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} key servers are down or outside their group"
+          description: "The next failure may stop all new mounts. Next: dfs status."
+      - alert: DfsKeyWrapperFailed
+        expr: dfs_key_wrappers_failed > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} key servers cannot use their HSM or other wrapper"
+          description: "They cannot open the master key after a restart. Next: dfs keys status."
+      - alert: DfsKeyBackupStale
+        expr: dfs_volumes_without_key_backup > 0
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "No backup has the present keys of {{ $value }} volumes"
+          description: "New files depend on the key servers alone, and rotations wait. Next: dfs keys backup."
+      - alert: DfsKeysLost
+        expr: dfs_files_without_key > 0
+        for: 10s
+        labels:
+          severity: page
+        annotations:
+          summary: "No key server has the keys of {{ $value }} files"
+          description: "They cannot be read. Next: dfs health explain KEYS_LOST."

@@ -199,3 +199,35 @@ tests:
             value: 1
           - labels: '{alertname="DfsDenials"}'
             value: 1
+
+  - name: key servers
+    interval: 1m
+    input_series:
+      - series: dfs_keys_available{cluster="c", node="meta-1"}
+        values: 1x5 0x30 1x30
+      - series: dfs_key_servers_down{cluster="c", node="meta-1"}
+        values: 0x5 1x30 0x30
+      - series: dfs_key_wrappers_failed{cluster="c", node="meta-1"}
+        values: 0x5 1x30 0x30
+      - series: dfs_volumes_without_key_backup{cluster="c", node="meta-1"}
+        values: 0x5 1x30 0x30
+      - series: dfs_files_without_key{cluster="c", node="meta-1"}
+        values: 0x5 1x30 0x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - labels: '{alertname="DfsKeysUnavailable"}'
+            value: 1
+          - labels: '{alertname="DfsKeyServerOutside"}'
+            value: 1
+          - labels: '{alertname="DfsKeyWrapperFailed"}'
+            value: 1
+          - labels: '{alertname="DfsKeyBackupStale"}'
+            value: 1
+          - labels: '{alertname="DfsKeysLost"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 45m

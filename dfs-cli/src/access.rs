@@ -1,12 +1,11 @@
 //! `dfs acl`: access lists of files and directories.
 
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use dfs_common::access::{ACCESS_ATTRIBUTE, Reason};
+use dfs_common::access::{ACCESS_ATTRIBUTE, Reason, Subject};
 use dfs_common::wire::namespace::{AccessAnswer, AccessExplained};
-use dfs_common::{AccessList, PrincipalName, Rights};
+use dfs_common::{AccessList, InodeId, Permissions, PrincipalName, Rights};
 use rustix::fs::{XattrFlags, lsetxattr};
 use rustix::io::Errno;
 use serde::Serialize;
@@ -14,7 +13,7 @@ use serde::Serialize;
 use crate::args::{AclVerb, ClusterArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::output;
-use crate::place::{cluster_of, on_a_mount};
+use crate::place::{Place, Use};
 use crate::runtime::block_on;
 
 #[derive(Debug, Serialize)]
@@ -57,20 +56,13 @@ pub(crate) fn run(verb: &AclVerb) -> Outcome {
                 .join(" ")
                 .parse()
                 .map_err(|error: dfs_common::Error| Failure::usage(error.detail))?;
-            let (path, _) = on_a_mount(path)?;
-            let before = governor(&path)?;
-            set(&path, &list.to_string())?;
-            adopt_below(&path, &before)?;
+            let place = Place::of(path)?;
+            change(&place, &list.to_string())?;
+            output::line(&format!("{}: {list}", place.path.display()));
+            warn_of_mode(&place.path, &list);
             Ok(Code::Ok)
         }
-        AclVerb::Remove { path } => {
-            let (path, _) = on_a_mount(path)?;
-            let above = inode_of(path.parent().unwrap_or(Path::new("/")))?;
-            let before = governor(&path)?;
-            set(&path, &format!("inherit:{above}"))?;
-            adopt_below(&path, &before)?;
-            Ok(Code::Ok)
-        }
+        AclVerb::Remove { path } => remove(&Place::of(path)?),
         AclVerb::Explain { user, of } => {
             let answer = block_on(ask(&of.path, &of.show.cluster, Some(user)))?;
             let explained = answer
@@ -163,10 +155,9 @@ pub(crate) fn rule(explained: &AccessExplained) -> String {
 }
 
 async fn ask(path: &Path, cluster: &ClusterArgs, user: Option<&PrincipalName>) -> Outcome<AccessAnswer> {
-    let (path, entry) = on_a_mount(path)?;
-    let within = entry.within(&path).unwrap_or_default();
-    let client = cluster_of(cluster, &entry)?.connect_admin().await?;
-    let answer = client.access(within.as_os_str().as_bytes(), user).await?;
+    let place = Place::of(path)?;
+    let client = place.connect(cluster, Use::Read).await?.client;
+    let answer = client.access(place.bytes(), user).await?;
     client.close().await;
     Ok(answer)
 }
@@ -201,33 +192,74 @@ fn governor(path: &Path) -> Outcome<String> {
         .map_or_else(|| "none".to_owned(), |(from, _)| from.to_string()))
 }
 
-/// Passes a directory's new list on to everything below that inherited `before`. Works from the top
-/// down, so that files created meanwhile inherit the new list.
-fn adopt_below(path: &Path, before: &str) -> Outcome<()> {
-    if before == inode_of(path)?.to_string() && governor(path)? == before {
+/// Sets the attribute, and passes a directory's new list on to everything below that inherited the
+/// old one. Works from the top down, so that files created meanwhile inherit the new list.
+fn change(place: &Place, value: &str) -> Outcome<()> {
+    let before = governor(&place.path)?;
+    set(&place.path, value)?;
+    if before == place.inode()?.to_string() && governor(&place.path)? == before {
         // Its own list has changed, and everything that inherits it has the change already.
         return Ok(());
     }
-    let mut left: Vec<PathBuf> = vec![path.to_path_buf()];
-    while let Some(directory) = left.pop() {
-        let io = |error: std::io::Error| Failure::new(format!("{}: {error}", directory.display()));
-        if !std::fs::symlink_metadata(&directory).map_err(io)?.is_dir() {
-            continue;
+    place.walk(|path, _| {
+        let directory = Place {
+            path: path.parent().unwrap_or(path).to_owned(),
+            mount: place.mount.clone(),
+        };
+        set(path, &format!("adopt:{}:{before}", directory.inode()?))
+    })
+}
+
+fn remove(place: &Place) -> Outcome {
+    let above = match place.path.parent() {
+        Some(above) if place.path != place.mount.mount_point => Place::of(above)?.inode()?,
+        _ if place.inode()? == InodeId::ROOT => InodeId::ROOT,
+        _ => {
+            return Err(Failure::usage(format!(
+                "the mount does not show the directory above {}, whose list would apply; use one that does",
+                place.path.display()
+            )));
         }
-        let value = format!("adopt:{}:{before}", inode_of(&directory)?);
-        for entry in std::fs::read_dir(&directory).map_err(io)? {
-            let entry = entry.map_err(io)?;
-            let kind = entry.file_type().map_err(io)?;
-            // Linux has no such attributes on symlinks and special files.
-            if kind.is_file() || kind.is_dir() {
-                set(&entry.path(), &value)?;
-            }
-            if kind.is_dir() {
-                left.push(entry.path());
-            }
+    };
+    change(place, &format!("inherit:{above}"))?;
+    Ok(Code::Ok)
+}
+
+/// A user needs both the list and the permission bits.
+fn warn_of_mode(path: &Path, list: &AccessList) {
+    let Ok(found) = std::fs::symlink_metadata(path) else {
+        return;
+    };
+    // With a POSIX ACL, the bits do not tell who may.
+    if rustix::fs::lgetxattr(path, "system.posix_acl_access", &mut [0; 0][..]).is_ok() {
+        return;
+    }
+    let search = u32::from(found.is_dir());
+    let needs = [
+        (Permissions::READ, "read", 4 | search),
+        (Permissions::WRITE, "write", 2 | search),
+    ];
+    let (mode, mut missing, mut defeated) = (found.mode() & 0o7777, 0, Vec::new());
+    for (permission, name, bits) in needs {
+        let granted = list.entries.iter().filter(|(_, granted)| granted.contains(permission));
+        let subjects: Vec<_> = granted.map(|(subject, _): (&Subject, _)| subject.to_string()).collect();
+        if mode & bits != bits && !subjects.is_empty() {
+            missing |= bits & !mode;
+            defeated.push(format!("{name} for {}", subjects.join(", ")));
         }
     }
-    Ok(())
+    if missing != 0 {
+        let letters: String = [(4, 'r'), (2, 'w'), (1, 'x')]
+            .iter()
+            .filter(|(bit, _)| missing & bit != 0)
+            .map(|(_, letter)| letter)
+            .collect();
+        output::complain(&format!(
+            "warning: mode {mode:o} defeats the list ({}), except for users whom the bits of owner or group let in; to let the list decide: chmod go+{letters} {}",
+            defeated.join("; "),
+            path.display()
+        ));
+    }
 }
 
 fn print(view: &View) {

@@ -13,6 +13,7 @@ mod observe;
 mod planner;
 mod principals;
 mod scrub;
+mod servers;
 mod show;
 mod sla;
 mod traces;
@@ -31,7 +32,7 @@ pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use dev::{DataArgs, DevVerb};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
 pub(crate) use import::{ImportArgs, TiedArgs};
-pub(crate) use keys::{CustodiansVerb, KeysVerb, ShredArgs};
+pub(crate) use keys::{BackupArgs, CustodiansVerb, KeysVerb, RestoreArgs, ShredArgs};
 pub(crate) use members::{
     CertVerb, ClientVerb, CredentialsVerb, HomeArgs, JoinArgs, JoinTokenArgs, LoginArgs, LoginVerb,
 };
@@ -42,6 +43,7 @@ pub(crate) use principals::{
     UserVerb,
 };
 pub(crate) use scrub::{ScrubArgs, ScrubVerb};
+pub(crate) use servers::{KeysArgs, MetaArgs, NodeVerb, ServerVerb};
 pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs};
 pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
 pub(crate) use traces::{
@@ -86,178 +88,164 @@ pub(crate) struct LogArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     /// Run a whole cluster on this machine: start, inspect, break, repair, stop
-    #[command(subcommand, display_order = 1)]
+    #[command(subcommand)]
     Dev(DevVerb),
     /// Mount a cluster on a directory
-    #[command(display_order = 2)]
     Mount(MountArgs),
     /// Unmount a cluster, and wait until the last changes are sent
-    #[command(display_order = 3)]
     Umount(UmountArgs),
     /// Ends the requests of a mount after its process was killed
     #[command(hide = true)]
     GuardMount(GuardArgs),
     /// Copy a tree from any file system, or a cluster of an old release, into a mount
-    #[command(display_order = 5)]
     Import(ImportArgs),
     /// Runs a program that ends with the process that started it
     #[command(hide = true)]
     RunTied(TiedArgs),
     /// Create a new cluster: keys, certificates and a configuration for each node
-    #[command(display_order = 10)]
     Init(InitArgs),
     /// Run a metadata server, or move one to another address or machine
-    #[command(display_order = 11)]
     Meta(MetaArgs),
     /// Run a storage node
-    #[command(display_order = 12)]
     Storage(ServeArgs),
-    /// Run a key server, or manage keys: status, rotation, custodians
-    #[command(display_order = 13)]
+    /// Run a key server, or manage keys: status, rotation, backup, custodians
     Keys(KeysArgs),
     /// Destroy the key of a file or volume, so that no copy of its data can be read again
-    #[command(display_order = 28)]
     Shred(ShredArgs),
     /// Show the leader, members, nodes, capacity and chains
-    #[command(display_order = 20)]
     Status(ShowArgs),
     /// Check whether everything is well (exit code 0 only if it is)
-    #[command(display_order = 21)]
     Health(HealthArgs),
     /// Rank the nodes by the risk that they bring the system down, and list what stops with them
-    #[command(display_order = 21)]
     Risk(RiskArgs),
     /// Plan how many replicas an availability needs, and compare that with the cluster
-    #[command(display_order = 21)]
     Plan(PlanArgs),
     /// List when findings of `dfs health` were raised and cleared
-    #[command(display_order = 21)]
     Events(EventsArgs),
     /// Replication chains: list, show, watch, verify
-    #[command(subcommand, display_order = 22)]
+    #[command(subcommand)]
     Chain(ChainVerb),
     /// Check all stored data against its checksums: start a round, follow it, list the damage
-    #[command(subcommand, display_order = 24)]
+    #[command(subcommand)]
     Scrub(ScrubVerb),
-    /// Storage nodes: add, drain, maintain, remove
-    #[command(subcommand, display_order = 25)]
+    /// Storage nodes: list, add, drain, maintain, remove
+    #[command(subcommand)]
     Node(NodeVerb),
     /// Join a cluster with a token, as a storage node or a client
-    #[command(display_order = 14)]
     Join(JoinArgs),
     /// Machines that mount: let one join
-    #[command(subcommand, display_order = 25)]
+    #[command(subcommand)]
     Client(ClientVerb),
     /// Log in as a user, with a passphrase or at an identity provider
-    #[command(display_order = 4)]
     Login(LoginArgs),
     /// Remove the credentials of a log-in
-    #[command(display_order = 4)]
     Logout(HomeArgs),
     /// Show whose credentials commands use here
-    #[command(display_order = 4)]
     Whoami(ClusterArgs),
     /// Certificates: show when they expire, renew them, revoke them
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Cert(CertVerb),
     /// Issue certificates where `dfs init` ran; the cluster need not run
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Credentials(CredentialsVerb),
     /// Copying to replicas that are out of sync: status, pause, resume
-    #[command(subcommand, display_order = 26)]
+    #[command(subcommand)]
     Resync(ResyncVerb),
     /// Sessions of mounts: list them, end one that is stuck
-    #[command(subcommand, display_order = 27)]
+    #[command(subcommand)]
     Session(SessionVerb),
     /// List and restore what was removed from directories with a trash (see: dfs policy set
     /// --trash)
     #[command(subcommand)]
     Trash(TrashVerb),
     /// Leases on a file or directory: list the mounts that may use it without asking
-    #[command(subcommand, display_order = 27)]
+    #[command(subcommand)]
     Lease(LeaseVerb),
     /// Locks of a file: list them, break them
-    #[command(subcommand, display_order = 27)]
+    #[command(subcommand)]
     Lock(LockVerb),
     /// Show where the chunks of a file are stored
-    #[command(display_order = 23)]
     Where(WhereArgs),
     /// Read and decrypt every block of a file on every replica
-    #[command(display_order = 24)]
     Verify(VerifyArgs),
     /// Read and write levels and the conflict policy, of a file or of new files in a directory
-    #[command(subcommand, display_order = 24)]
+    #[command(subcommand)]
     Policy(PolicyVerb),
     /// Users of the cluster: add, list, disable them, issue their credentials
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     User(UserVerb),
     /// Services: users for programs, which have lasting credentials and do not log in
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Service(PrincipalVerb<NoMapArgs>),
     /// Mapped hosts: machines that speak for some uids only, and whose root is squashed
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Host(PrincipalVerb<MapArgs>),
     /// Roles, which access lists grant permissions to
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Role(RoleVerb),
     /// Groups, which permission bits and quotas apply to
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Group(GroupVerb),
     /// Quotas of users and groups in a volume
-    #[command(subcommand, display_order = 24)]
+    #[command(subcommand)]
     Quota(QuotaVerb),
     /// Volumes: directories with limits of their own
-    #[command(subcommand, display_order = 24)]
+    #[command(subcommand)]
     Volume(VolumeVerb),
     /// Tokens: let somebody use a directory for a limited time, with limited permissions
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Token(TokenVerb),
     /// Access lists: who may do what with a file, or with everything in a directory
-    #[command(subcommand, display_order = 24)]
+    #[command(subcommand)]
     Acl(AclVerb),
     /// The audit trail: who did what, and what was refused; export it, and check an exported one
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Audit(AuditVerb),
     /// Evidence for auditors: what the cluster did for the controls of GDPR, SOC 2 and ISO 27001
-    #[command(subcommand, display_order = 28)]
+    #[command(subcommand)]
     Compliance(ComplianceVerb),
     /// Make everything that was written through a mount durable now, as sync(1) does on a local
     /// disk
-    #[command(display_order = 24)]
     Sync(SyncArgs),
     /// Conflicting versions of a file that were written independently: list, show, resolve
-    #[command(subcommand, display_order = 27)]
+    #[command(subcommand)]
     Conflicts(ConflictsVerb),
     /// Explain a request that failed or was slow: its cause, the next step, and each hop
-    #[command(display_order = 22)]
     Why(WhyArgs),
     /// Show who works and who waits, by user, mount, directory, operation, chain or node
-    #[command(display_order = 22)]
     Top(TopArgs),
     /// Print the recent log lines of all servers and mounts
-    #[command(display_order = 22)]
     Logs(LogsArgs),
     /// Traces: list slow and failed requests, follow a command, show who calls whom
-    #[command(subcommand, display_order = 29)]
+    #[command(subcommand)]
     Trace(TraceVerb),
     /// Measure availability, latency and throughput, and report them against objectives
-    #[command(subcommand, display_order = 29)]
+    #[command(subcommand)]
     Sla(SlaVerb),
     /// Serve a web console with your credentials
-    #[command(display_order = 22)]
     Console(ConsoleArgs),
     /// Show what programs ask of a mount, and how long it takes
-    #[command(display_order = 29)]
     Profile(ProfileArgs),
     /// Measure a directory with a short workload of small and large files
-    #[command(display_order = 29)]
     Bench(BenchArgs),
     /// Collect what somebody needs to help you with a problem
-    #[command(subcommand, display_order = 29)]
+    #[command(subcommand)]
     Debug(DebugVerb),
     /// Print the version
-    #[command(display_order = 30)]
     Version,
+    /// Print the help of a verb, such as: dfs help keys backup
+    Help {
+        #[arg(value_name = "VERB")]
+        verbs: Vec<String>,
+    },
+    /// Print the script with which a shell completes verbs and options
+    Completions { shell: clap_complete::Shell },
+    /// Write the manual pages of all verbs
+    Manpages {
+        /// Such as /usr/local/share/man/man1
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -287,7 +275,7 @@ pub(crate) enum ChainVerb {
         #[arg(long)]
         until_healthy: bool,
         /// Seconds between two updates
-        #[arg(long, default_value_t = 1.0, value_name = "SECONDS")]
+        #[arg(long, default_value_t = 1.0, value_name = "SECONDS", value_parser = show::fractional_seconds)]
         interval: f64,
         #[command(flatten)]
         show: ShowArgs,
@@ -301,143 +289,6 @@ pub(crate) enum ChainVerb {
         deep: bool,
         #[command(flatten)]
         show: ShowArgs,
-    },
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum NodeVerb {
-    /// Prepare a directory for another storage node of a cluster that `dfs init` or `dfs dev up`
-    /// made
-    Add {
-        /// The directory that `dfs init` made
-        directory: PathBuf,
-        /// Number of the new node, and the address where the others reach it
-        #[arg(value_name = "ID=HOST:PORT")]
-        node: String,
-        /// Data directory of the node; `{}` becomes the node's name [default: data beside its
-        /// node.toml]
-        #[arg(long, value_name = "DIR")]
-        data: Option<String>,
-    },
-    /// Print a token with which one machine joins as a storage node
-    Token {
-        /// Number of the new node, and the address where the others reach it
-        #[arg(value_name = "ID=HOST:PORT")]
-        node: String,
-        #[command(flatten)]
-        token: JoinTokenArgs,
-    },
-    /// Show the duty, space and chains of a node
-    Show {
-        /// Name of the node, such as storage-4
-        name: String,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
-    /// Move the chains of a node to others, so that it can be removed
-    Drain {
-        /// Name of the node, such as storage-4
-        name: String,
-        /// Return when it is in no chain any more
-        #[arg(long)]
-        wait: bool,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-    /// Cancel a drain: the node keeps its chains
-    Undrain {
-        /// Name of the node, such as storage-4
-        name: String,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-    /// Keep a node's place while it is down: no other node takes over its chains
-    Maintenance {
-        /// Name of the node, such as storage-4
-        name: String,
-        /// End the maintenance, because the node is back
-        #[arg(long)]
-        end: bool,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-    /// Remove a node that is stopped and in no chain
-    Remove {
-        /// Name of the node, such as storage-4
-        name: String,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-    /// Check whether these nodes could be stopped now, all together (exit code 3 if not)
-    OkToStop {
-        /// Names of the nodes, such as storage-4
-        #[arg(required = true)]
-        names: Vec<String>,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
-    /// Make a node reopen the store that it condemned, because the disk works; sound data is kept
-    Trust {
-        /// Name of the node, such as storage-4
-        name: String,
-        /// Confirm that the disk works: data whose checksums match is then trusted
-        #[arg(long)]
-        i_know: bool,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-    /// Give up data that only the lost disk of this node has: its chains continue with outdated
-    /// copies
-    AcceptDataLoss {
-        /// Name of the node, such as storage-4
-        name: String,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-}
-
-#[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-pub(crate) struct MetaArgs {
-    #[command(subcommand)]
-    pub(crate) verb: Option<MetaVerb>,
-    #[command(flatten)]
-    pub(crate) serve: Option<ServeArgs>,
-}
-
-#[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-pub(crate) struct KeysArgs {
-    #[command(subcommand)]
-    pub(crate) verb: Option<KeysVerb>,
-    #[command(flatten)]
-    pub(crate) serve: Option<ServeArgs>,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum MetaVerb {
-    /// Change the address of a metadata server; running clients and servers learn it
-    Move {
-        /// Name of the server, such as meta-2
-        name: String,
-        /// Address where the others reach it
-        #[arg(value_name = "HOST:PORT")]
-        address: String,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-    /// Replace a metadata server by another machine, for good: the old one is refused if it returns
-    Replace {
-        /// The directory that `dfs init` made
-        directory: PathBuf,
-        /// Name of the server, such as meta-2
-        name: String,
-        /// Address where the others reach the new machine
-        #[arg(value_name = "HOST:PORT")]
-        address: String,
-        /// Data directory of the server; `{}` becomes the server's name [default: as before]
-        #[arg(long, value_name = "DIR")]
-        data: Option<String>,
     },
 }
 
@@ -511,7 +362,7 @@ pub(crate) enum TrashVerb {
     /// Give a removed file or directory its name again, with everything that was removed from the
     /// directory
     Restore {
-        /// Where it was
+        /// Where it was; or a directory that still exists, for all that was removed below it
         path: PathBuf,
         /// Which one, if several were removed there; otherwise the last
         #[arg(long)]

@@ -3,21 +3,21 @@
 //! Paths in it are relative to the file's own directory, so the directory of a node can be copied
 //! to its machine unchanged.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
 use dfs_client::AdminClient;
-use dfs_common::config::{ClusterConfig, NodeSection};
-use dfs_common::{MetaId, NodeName};
+use dfs_common::NodeName;
+use dfs_common::config::{ClusterConfig, NodeSection, WrapperConfig};
 use dfs_crypto::certificate::Credentials;
+use dfs_crypto::file::read_text;
 
 use crate::args::ClusterArgs;
 use crate::dev::known;
 use crate::failure::{Failure, Outcome};
-use crate::files::{self, CLUSTER_FILE};
+use crate::files::{self, CLUSTER_FILE, TEXT_MAX_BYTES, expand};
 use crate::moment::now;
 use crate::output;
 
@@ -134,23 +134,36 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
 pub(crate) fn read(path: &Path) -> Outcome<Loaded> {
     let failed = |why: String| Failure::new(format!("{}: {why}", path.display()));
     let absolute = std::path::absolute(path).map_err(|error| failed(error.to_string()))?;
-    let text = fs::read_to_string(&absolute).map_err(|error| failed(format!("cannot be read: {error}")))?;
+    let text = read_text(&absolute, TEXT_MAX_BYTES).map_err(|error| failed(format!("cannot be read: {error}")))?;
     let mut config: ClusterConfig = toml::from_str(&text).map_err(|error| failed(explain(&error, &text)))?;
     config.cluster_id().map_err(|error| failed(error.detail))?;
     if config.meta.is_empty() {
         return Err(failed("names no metadata server ([[meta]] with id and address)".into()));
     }
     let directory = absolute.parent().unwrap_or(Path::new("/"));
-    config.credentials = directory.join(&config.credentials);
+    config.credentials = directory.join(expand(config.credentials));
     if let Some(node) = &mut config.node {
-        node.data = directory.join(&node.data);
+        node.data = directory.join(expand(node.data.clone()));
+        for file in node.wrapper.iter_mut().flat_map(files_of) {
+            *file = expand(file.clone());
+        }
     }
     Ok(Loaded { path: absolute, config })
 }
 
+/// The files that a wrapper needs.
+pub(crate) fn files_of(wrapper: &mut WrapperConfig) -> Vec<&mut PathBuf> {
+    match wrapper {
+        WrapperConfig::Pkcs11 { module, pin_file, .. } => vec![module, pin_file],
+        WrapperConfig::OpenBao {
+            token_file, ca_file, ..
+        } => ca_file.iter_mut().chain([token_file]).collect(),
+    }
+}
+
 /// The node section of a file, with its paths as written. `None` if the file is missing or invalid.
 pub(crate) fn node_as_written(path: &Path) -> Option<NodeSection> {
-    let config: ClusterConfig = toml::from_str(&fs::read_to_string(path).ok()?).ok()?;
+    let config: ClusterConfig = toml::from_str(&read_text(path, TEXT_MAX_BYTES).ok()?).ok()?;
     config.node
 }
 
@@ -178,10 +191,10 @@ pub(crate) fn write(path: &Path, config: &ClusterConfig) -> anyhow::Result<()> {
     files::replace(path, &toml::to_string(config)?)
 }
 
-/// Changes a metadata server's address in a file, and in that server's own file also the address
+/// Changes a metadata or key server's address in a file, and in its own file also the address
 /// where it listens. Leaves everything else as people wrote it. Returns whether anything changed.
-pub(crate) fn move_server(path: &Path, server: MetaId, address: SocketAddr) -> anyhow::Result<bool> {
-    let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+pub(crate) fn move_server(path: &Path, server: NodeName, address: SocketAddr) -> anyhow::Result<bool> {
+    let text = read_text(path, TEXT_MAX_BYTES).with_context(|| format!("cannot read {}", path.display()))?;
     let mut file: toml_edit::DocumentMut = text.parse().with_context(|| path.display().to_string())?;
     let address = address.to_string();
     let mut changed = false;
@@ -195,16 +208,18 @@ pub(crate) fn move_server(path: &Path, server: MetaId, address: SocketAddr) -> a
             changed = true;
         }
     };
-    let servers = file.get_mut("meta").and_then(toml_edit::Item::as_array_of_tables_mut);
+    let servers = file
+        .get_mut(&server.role.to_string())
+        .and_then(toml_edit::Item::as_array_of_tables_mut);
     for table in servers.into_iter().flat_map(toml_edit::ArrayOfTables::iter_mut) {
         let id = table.get("id").and_then(toml_edit::Item::as_integer);
-        if id.and_then(|id| u64::try_from(id).ok()) == Some(server.get()) {
+        if id.and_then(|id| u64::try_from(id).ok()) == Some(server.number) {
             set(table, "address");
         }
     }
     if let Some(node) = file.get_mut("node").and_then(toml_edit::Item::as_table_mut) {
         let name = node.get("name").and_then(toml_edit::Item::as_str);
-        if name == Some(NodeName::from(server).to_string().as_str()) {
+        if name == Some(server.to_string().as_str()) {
             set(node, "listen");
         }
     }
@@ -216,6 +231,8 @@ pub(crate) fn move_server(path: &Path, server: MetaId, address: SocketAddr) -> a
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use dfs_common::config::MetaServer;
 
@@ -227,13 +244,13 @@ mod tests {
                     [[meta]]\nid = 2\naddress = \"10.0.0.2:7\"\n";
         fs::write(&path, text).unwrap();
         let to: SocketAddr = "10.0.0.9:8".parse().unwrap();
-        assert!(move_server(&path, MetaId(2), to).unwrap());
+        assert!(move_server(&path, dfs_common::MetaId(2).into(), to).unwrap());
         assert_eq!(
             fs::read_to_string(&path).unwrap(),
             text.replace("10.0.0.2:7", "10.0.0.9:8")
         );
-        assert!(!move_server(&path, MetaId(2), to).unwrap());
-        assert!(move_server(&path, MetaId(1), "10.0.0.7:7".parse().unwrap()).unwrap());
+        assert!(!move_server(&path, dfs_common::MetaId(2).into(), to).unwrap());
+        assert!(move_server(&path, dfs_common::MetaId(1).into(), "10.0.0.7:7".parse().unwrap()).unwrap());
         let now = fs::read_to_string(&path).unwrap();
         assert!(
             now.contains("listen = \"10.0.0.9:8\"") && now.contains("\"10.0.0.7:7\""),

@@ -1,7 +1,7 @@
 //! Small files, written completely or not at all.
 
-use std::fs::{self, File, Metadata};
-use std::io::Write;
+use std::fs::{self, Metadata};
+
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -14,22 +14,32 @@ pub(crate) const CLUSTER_FILE: &str = "cluster.toml";
 /// The file among a user's credentials that has the user's name.
 pub(crate) const USER_FILE: &str = "user";
 
-/// Replaces `path` atomically: temporary file, fsync, rename, fsync of the directory.
+/// No configuration, token or result is longer.
+pub(crate) const TEXT_MAX_BYTES: u64 = 1 << 20;
+
+/// Replaces `path` atomically. It keeps its owner and mode.
 pub(crate) fn replace(path: &Path, content: &str) -> anyhow::Result<()> {
-    let parent = path
-        .parent()
-        .ok_or_else(|| anyhow!("{} has no directory", path.display()))?;
-    let temporary = path.with_extension("new");
-    let write = || -> std::io::Result<()> {
-        // A symlink that somebody has put there must not be followed.
-        let _ = fs::remove_file(&temporary);
-        let mut file = File::create_new(&temporary)?;
-        file.write_all(content.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)?;
-        File::open(parent)?.sync_all()
+    dfs_crypto::file::replace(path, content.as_bytes()).with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// A path that begins with `~` or `~USER` where no shell has expanded that, unless such a file
+/// exists.
+pub(crate) fn expand(path: PathBuf) -> PathBuf {
+    let mut parts = path.components();
+    let first = parts
+        .next()
+        .map(std::path::Component::as_os_str)
+        .filter(|first| fs::symlink_metadata(first).is_err());
+    let home = match first.and_then(|first| first.to_str()?.strip_prefix('~')) {
+        Some("") => std::env::home_dir(),
+        Some(user) => nix::unistd::User::from_name(user).ok().flatten().map(|user| user.dir),
+        None => None,
     };
-    write().with_context(|| format!("cannot write {}", path.display()))
+    match home {
+        Some(home) if parts.as_path().as_os_str().is_empty() => home,
+        Some(home) => home.join(parts.as_path()),
+        None => path,
+    }
 }
 
 pub(crate) fn make_directory(path: &Path) -> anyhow::Result<()> {
@@ -119,12 +129,24 @@ pub(crate) fn is_empty(directory: &Path) -> std::io::Result<bool> {
 /// The text in a file, without space around it. `-` is standard input.
 pub(crate) fn read_text(path: &Path) -> anyhow::Result<String> {
     let text = if path == Path::new("-") {
-        std::io::read_to_string(std::io::stdin())
+        dfs_crypto::file::text_from(std::io::stdin(), TEXT_MAX_BYTES)
     } else {
-        fs::read_to_string(path)
+        dfs_crypto::file::read_text(path, TEXT_MAX_BYTES)
     };
     let text = text.with_context(|| path.display().to_string())?;
     Ok(text.trim().to_owned())
+}
+
+/// The first line of standard input, without its end. `None`: there is none.
+pub(crate) fn read_line() -> anyhow::Result<Option<String>> {
+    use std::io::{BufRead, Read};
+    let mut bytes = zeroize::Zeroizing::new(Vec::new());
+    std::io::stdin()
+        .lock()
+        .take(TEXT_MAX_BYTES + 1)
+        .read_until(b'\n', &mut bytes)?;
+    let text = dfs_crypto::file::text_from(&bytes[..], TEXT_MAX_BYTES).context("standard input")?;
+    Ok(text.lines().next().map(str::to_owned))
 }
 
 #[cfg(test)]

@@ -137,7 +137,7 @@ fn print_explanation(code: HealthCode, format: Format) -> Outcome {
     output::print(format, &explanation, || {
         output::line(&format!("{code} ({}): {}", explanation.severity, explanation.summary));
         for (title, part) in explanation.parts() {
-            output::line(&format!("\n{title}"));
+            output::paragraph(title);
             for line in wrap(part, COLUMNS) {
                 output::line(&format!("  {line}"));
             }
@@ -185,7 +185,7 @@ impl From<HealthEvent> for EventView {
 pub(crate) fn events(arguments: &EventsArgs) -> Outcome {
     let events = runtime::block_on(async {
         let client = config::find(&arguments.show.cluster)?.connect_admin().await?;
-        let events = client.health_events(arguments.seconds).await?;
+        let events = client.health_events(arguments.since.seconds_ago()).await?;
         client.close().await;
         Outcome::Ok(events)
     })?;

@@ -228,21 +228,6 @@ pub(crate) fn write_key_server(
     Ok(home)
 }
 
-/// Writes the directory of a metadata server's successor. It is complete when its `node.toml`
-/// exists.
-pub(crate) fn write_meta(
-    home: &Path,
-    cluster: &ClusterConfig,
-    credentials: &Credentials,
-    root: &RootKey,
-    member: &Member,
-    data: Option<&str>,
-) -> Outcome<()> {
-    let name = NodeName::new(Role::Meta, member.id);
-    let file = node_file(cluster, name, member.address, data);
-    Ok(write_node(home, credentials, Some(root), &file)?)
-}
-
 /// Writes `node.toml` last. Metadata servers get a key that is derived from the root key.
 fn write_node(
     home: &Path,
@@ -306,6 +291,10 @@ pub(crate) fn root_key(directory: &Path) -> Outcome<RootKey> {
 /// Creates a directory for keys, which only its owner can access.
 pub(crate) fn make_private(path: &Path) -> anyhow::Result<()> {
     use std::os::unix::fs::PermissionsExt;
+    // Somebody may have opened one that is in use to the group of a service.
+    if files::is_empty(path).is_ok_and(|empty| !empty) {
+        return Ok(());
+    }
     make_directory(path)?;
     fs::set_permissions(path, fs::Permissions::from_mode(0o700))
         .with_context(|| format!("cannot make {} private", path.display()))

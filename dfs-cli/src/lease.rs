@@ -1,7 +1,7 @@
 //! `dfs lease`: lists the mounts that may use a file or directory without asking.
 
 use std::collections::BTreeMap;
-use std::os::unix::ffi::OsStrExt;
+
 use std::path::Path;
 
 use dfs_common::SessionId;
@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::args::{ClusterArgs, LeaseVerb};
 use crate::failure::Outcome;
 use crate::output::{self, Table};
-use crate::place::{cluster_of, on_a_mount_unseen};
+use crate::place::{Place, Use};
 use crate::runtime::block_on;
 
 #[derive(Debug, Serialize)]
@@ -29,10 +29,9 @@ pub(crate) fn run(verb: &LeaseVerb) -> Outcome {
 }
 
 async fn find(path: &Path, cluster: &ClusterArgs) -> Outcome<Vec<View>> {
-    let (path, entry) = on_a_mount_unseen(path)?;
-    let within = entry.within(&path).unwrap_or_default();
-    let client = cluster_of(cluster, &entry)?.connect_admin().await?;
-    let leases = client.leases(within.as_os_str().as_bytes()).await?;
+    let place = Place::unseen(path)?;
+    let client = place.connect(cluster, Use::Read).await?.client;
+    let leases = client.leases(place.bytes()).await?;
     let sessions = client.sessions().await?.into_iter();
     let mounts: BTreeMap<SessionId, String> = sessions.map(|found| (found.session, found.label)).collect();
     client.close().await;

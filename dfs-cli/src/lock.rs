@@ -1,7 +1,7 @@
 //! `dfs lock`: lists the locks of a file, and breaks them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::ffi::OsStrExt;
+
 use std::path::Path;
 
 use dfs_client::AdminClient;
@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::args::{ClusterArgs, LockVerb};
 use crate::failure::{Code, Outcome};
 use crate::output::{self, Table};
-use crate::place::{cluster_of, on_a_mount};
+use crate::place::{Place, Use};
 use crate::runtime::block_on;
 
 #[derive(Debug, Serialize)]
@@ -32,7 +32,7 @@ pub(crate) fn run(verb: &LockVerb) -> Outcome {
     match verb {
         LockVerb::List(arguments) => {
             let views = block_on(async {
-                let (client, views) = find(&arguments.path, &arguments.show.cluster).await?;
+                let (client, views) = find(&arguments.path, &arguments.show.cluster, Use::Read).await?;
                 client.close().await;
                 Ok(views)
             })?;
@@ -59,7 +59,7 @@ pub(crate) fn run(verb: &LockVerb) -> Outcome {
 
 /// Ends the sessions that have locks on a file, and returns those locks.
 async fn end_sessions(path: &Path, cluster: &ClusterArgs) -> Outcome<Vec<View>> {
-    let (client, views) = find(path, cluster).await?;
+    let (client, views) = find(path, cluster, Use::Change).await?;
     for session in views.iter().map(|view| view.session).collect::<BTreeSet<_>>() {
         client.evict_session(SessionId(session)).await?;
     }
@@ -68,11 +68,11 @@ async fn end_sessions(path: &Path, cluster: &ClusterArgs) -> Outcome<Vec<View>> 
 }
 
 /// The locks of a file, and the connection that found them.
-async fn find(path: &Path, cluster: &ClusterArgs) -> Outcome<(AdminClient, Vec<View>)> {
-    let (path, entry) = on_a_mount(path)?;
-    let within = entry.within(&path).unwrap_or_default();
-    let client = cluster_of(cluster, &entry)?.connect_admin().await?;
-    let locks = client.locks(within.as_os_str().as_bytes()).await?;
+async fn find(path: &Path, cluster: &ClusterArgs, wanted: Use) -> Outcome<(AdminClient, Vec<View>)> {
+    // Programs lock what a symlink points to.
+    let place = Place::of_directory(path)?;
+    let client = place.connect(cluster, wanted).await?.client;
+    let locks = client.locks(place.bytes()).await?;
     let sessions = client.sessions().await?.into_iter();
     let mounts: BTreeMap<SessionId, String> = sessions.map(|found| (found.session, found.label)).collect();
     Ok((client, locks.iter().map(|lock| view(lock, &mounts)).collect()))

@@ -100,6 +100,7 @@ impl Rotating {
             _ => {}
         }
         let file = File::options().create(true).append(true).open(&self.path)?;
+        let _ = dfs_crypto::file::copy_access(&earlier(1), &file);
         // Panics are written to stderr, and belong in the newest file too.
         if is_same(&io::stderr(), &self.file)? {
             rustix::stdio::dup2_stderr(&file)?;

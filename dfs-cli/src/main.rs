@@ -12,6 +12,7 @@ mod audit;
 mod bench;
 mod bundle;
 mod chain;
+mod chunks;
 mod compliance;
 mod config;
 mod conflicts;
@@ -22,6 +23,7 @@ mod failure;
 mod files;
 mod guard;
 mod health;
+mod help;
 mod import;
 mod init;
 #[cfg(test)]
@@ -34,7 +36,7 @@ mod log_bound;
 mod log_file;
 mod log_line;
 mod members;
-mod meta;
+
 mod metrics;
 mod moment;
 mod mount_work;
@@ -57,6 +59,7 @@ mod runtime;
 mod scrape;
 mod scrub;
 mod serve;
+mod servers;
 mod session;
 mod sla;
 mod status;
@@ -90,7 +93,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::RunTied(arguments) => import::run_tied(arguments),
         Verb::Init(arguments) => init::run(arguments),
         Verb::Meta(arguments) => match (&arguments.verb, &arguments.serve) {
-            (Some(verb), _) => meta::run(verb),
+            (Some(verb), _) => servers::run(dfs_common::Role::Meta, verb),
             (None, Some(serve)) => serve::meta(serve, &cli.tracing),
             (None, None) => Err(needs_config("meta")),
         },
@@ -121,7 +124,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Trash(verb) => trash::run(verb),
         Verb::Lease(verb) => lease::run(verb),
         Verb::Lock(verb) => lock::run(verb),
-        Verb::Where(arguments) => place::show(arguments),
+        Verb::Where(arguments) => chunks::show(arguments),
         Verb::Verify(arguments) => verify::run(arguments),
         Verb::Policy(verb) => policy::run(verb),
         Verb::User(verb) => principals::user(verb),
@@ -147,6 +150,9 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Bench(arguments) => bench::run(arguments),
         Verb::Debug(DebugVerb::Bundle(arguments)) => bundle::run(arguments),
         Verb::Version => Ok(version()),
+        Verb::Help { verbs } => help::print(verbs),
+        Verb::Completions { shell } => Ok(help::completions(*shell)),
+        Verb::Manpages { directory } => help::manpages(directory),
     }
 }
 

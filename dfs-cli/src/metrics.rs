@@ -7,15 +7,20 @@ use dfs_metrics::{Reading, Readings};
 
 use crate::args::TraceArgs;
 
+const TRACE_SHARE: f64 = 0.01;
+
 /// Names this process in its log and its spans, and sends those to a collector if there is one.
 pub(crate) fn begin_tracing(arguments: &TraceArgs, role: &str, node: &str) {
     crate::log_line::introduce(role, node);
-    dfs_tasks::Span::sample(arguments.trace_share);
+    dfs_tasks::Span::sample(
+        arguments
+            .trace_share
+            .or_else(dfs_otlp::sampled_share)
+            .unwrap_or(TRACE_SHARE),
+    );
     // The variable may be meant for other programs, so a wrong one stops nothing.
-    if let Some(url) = arguments.otlp.as_ref().filter(|url| !url.is_empty())
-        && let Err(error) = dfs_otlp::export(url, role, node)
-    {
-        tracing::warn!(%error, %url, "spans are not sent to this OTLP collector");
+    if let Err(error) = dfs_otlp::export(arguments.otlp.as_deref(), role, node) {
+        tracing::warn!(%error, "spans are not sent to the OTLP collector");
     }
 }
 

@@ -80,7 +80,9 @@ pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) 
     if let Some(url) = &tracing.otlp {
         command.arg("--otlp").arg(url);
     }
-    command.arg("--trace-share").arg(tracing.trace_share.to_string());
+    if let Some(share) = tracing.trace_share {
+        command.arg("--trace-share").arg(share.to_string());
+    }
     let default = default_log_file(&options.mount_point);
     let log = Log::open(logs.file.as_ref().unwrap_or(&default))?;
     let mut child = log

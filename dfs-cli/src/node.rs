@@ -23,6 +23,12 @@ pub(crate) fn run(verb: &NodeVerb) -> Outcome {
     match verb {
         NodeVerb::Add { directory, node, data } => add(directory, node, data.as_deref()),
         NodeVerb::Token { node, token } => crate::members::join::node(node, token),
+        NodeVerb::List(show) => block_on(async {
+            let client = status::connect(&show.cluster).await?;
+            let nodes = status::view(&client.status().await?).storage;
+            client.close().await;
+            output::print(show.output, &nodes, || status::print_storage(&nodes))
+        }),
         NodeVerb::Show { name, show } => block_on(show_one(storage(name)?, show)),
         NodeVerb::Drain {
             name,
@@ -125,7 +131,11 @@ async fn accept_data_loss(node: StorageId, cluster: &ClusterArgs) -> Outcome {
     let member = |chain: &&ChainInfo| chain.state_of(node).is_some();
     for chain in known.routing.chains.values().filter(member) {
         if let Some(out) = way_out(chain) {
-            output::line(&format!("chain {} comes back when {out}", chain.id));
+            output::line(&format!(
+                "chain {} comes back when {}",
+                chain.id,
+                dfs_health::way_back(&known, &out)
+            ));
         }
     }
     Ok(Code::Ok)

@@ -1,8 +1,10 @@
 //! Output to stdout and stderr: lines, tables, JSON. Colour appears only on a terminal.
+//!
+//! Names come from users, so everything that is printed passes through [`escaped`].
 
+use std::fmt::Write as _;
 use std::io::{IsTerminal, Write};
 
-use anstream::adapter::strip_str;
 use anstyle::AnsiColor;
 use dfs_common::Timestamp;
 pub(crate) use dfs_common::units::readable_size as bytes;
@@ -12,18 +14,51 @@ use time::{SignedDuration, UtcDateTime};
 use crate::args::Format;
 use crate::failure::{Code, Outcome};
 
+/// Encloses a state that is to be coloured. No name of a file can contain it.
+const COLOUR_MARK: char = '\0';
+
+/// Writes what a terminal would obey, and what reorders or breaks a line, as in a JSON string. So
+/// JSON stays valid.
+pub(crate) fn escaped(text: &str) -> String {
+    let mut plain = String::with_capacity(text.len());
+    for character in text.chars() {
+        let is_layout = matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        match character {
+            '\n' | '\r' | '\t' => plain.extend(character.escape_default()),
+            _ if character.is_control() || is_layout => drop(write!(plain, "\\u{:04x}", u32::from(character))),
+            _ => plain.push(character),
+        }
+    }
+    plain
+}
+
 /// Prints one line to stdout. A closed pipe is no error, because `dfs status | head` is legitimate.
 pub(crate) fn line(text: &str) {
+    let parts = text.split(COLOUR_MARK).map(escaped).enumerate();
+    let text: String = parts
+        .map(|(at, part)| if at % 2 == 1 { paint(&part) } else { part })
+        .collect();
     let _ = writeln!(std::io::stdout().lock(), "{text}");
+}
+
+/// Prints an empty line, and then this one.
+pub(crate) fn paragraph(text: &str) {
+    line("");
+    line(text);
+}
+
+/// Prints a text whose line breaks are its own, not those of names in it.
+pub(crate) fn document(text: &str) {
+    text.split('\n').for_each(line);
 }
 
 /// Prints one line to stderr, after the program's name.
 pub(crate) fn complain(text: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "dfs: {text}");
+    let _ = writeln!(std::io::stderr().lock(), "dfs: {}", escaped(text));
 }
 
 pub(crate) fn json<T: Serialize>(value: &T) -> Outcome<()> {
-    line(&serde_json::to_string_pretty(value)?);
+    document(&serde_json::to_string_pretty(value)?);
     Ok(())
 }
 
@@ -43,7 +78,7 @@ pub(crate) fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, String)>) {
     }
 }
 
-/// Text from another machine, without the control sequences that a terminal would obey.
+/// Text from another machine without control characters, for a screen that is drawn, not printed.
 pub(crate) fn harmless(text: &str) -> String {
     text.replace(char::is_control, "?")
 }
@@ -57,9 +92,21 @@ pub(crate) fn or_dash(items: &[String]) -> String {
     }
 }
 
-/// The state, coloured if stdout is a terminal.
+/// The state, marked so that [`line`] colours it.
 pub(crate) fn coloured(state: &str) -> String {
-    if !std::io::stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some() {
+    if is_colourful() {
+        format!("{COLOUR_MARK}{state}{COLOUR_MARK}")
+    } else {
+        state.to_owned()
+    }
+}
+
+fn is_colourful() -> bool {
+    std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()
+}
+
+fn paint(state: &str) -> String {
+    if !is_colourful() {
         return state.to_owned();
     }
     let colour = match state {
@@ -115,9 +162,9 @@ impl Table {
     }
 }
 
-/// The number of visible characters, without colour codes.
+/// The number of characters that [`line`] shows.
 fn visible_width(cell: &str) -> usize {
-    strip_str(cell).map(|part| part.chars().count()).sum()
+    cell.split(COLOUR_MARK).map(|part| escaped(part).chars().count()).sum()
 }
 
 pub(crate) fn utc(time: Timestamp) -> String {
@@ -147,6 +194,14 @@ pub(crate) fn duration(us: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_name_moves_the_cursor_or_breaks_a_line() {
+        let name = "a\x1b[2J\n\u{9b}\u{202e}ä";
+        assert_eq!(escaped(name), r"a\u001b[2J\n\u009b\u202eä");
+        let json = escaped(&serde_json::to_string(name).unwrap());
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), name);
+    }
 
     #[test]
     fn columns_line_up_whatever_the_colour() {

@@ -1,157 +1,289 @@
-//! `dfs where`: shows the chunks of a file, their chains, and the members of those.
+//! Resolves every path argument to what its mount shows there.
+//!
+//! A mount may begin at any directory: that of its token, or of a bind mount. So a command never
+//! walks from the root of the cluster. It asks the mount for the inode at its mount point, its
+//! cluster and its token, and may then do no more than that mount allows.
 
+use std::collections::BTreeSet;
+use std::fs::{self, FileType};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
-use dfs_client::admin::ChunkPlace;
-use dfs_common::DataId;
+use dfs_client::AdminClient;
+use dfs_common::policy::MOUNT_ATTRIBUTE;
 use dfs_common::wire::namespace::Attributes;
+use dfs_common::{ClusterId, InodeId, Permissions};
 use dfs_fuse::mounts::{self, FILE_SYSTEM_TYPE, MountEntry};
-use serde::Serialize;
 
-use crate::args::{ClusterArgs, WhereArgs};
+use crate::args::ClusterArgs;
 use crate::config::{self, Loaded};
 use crate::failure::{Failure, Outcome};
-use crate::output::{self, Table};
-use crate::runtime::block_on;
-use crate::status::{ChainView, chain_view};
 
-#[derive(Debug, Serialize)]
-struct WhereView {
-    path: String,
-    inode: u64,
-    data: Option<DataId>,
-    length_bytes: u64,
-    chunk_size_bytes: Option<u32>,
-    chunks: Vec<ChunkView>,
+/// Longer than any token.
+const ATTRIBUTE_MAX_BYTES: usize = 64 << 10;
+
+/// A path on a mount of dfs.
+#[derive(Clone, Debug)]
+pub(crate) struct Place {
+    /// Absolute, and without symlinks or `..` before its last name.
+    pub(crate) path: PathBuf,
+    pub(crate) mount: MountEntry,
 }
 
-#[derive(Debug, Serialize)]
-struct ChunkView {
-    index: u32,
-    chain: ChainView,
+/// What a command does at a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Use {
+    Read,
+    Change,
+    Destroy,
+    /// Gives others these permissions.
+    Grant(Permissions),
 }
 
-pub(crate) fn show(arguments: &WhereArgs) -> Outcome {
-    let (path, entry) = on_a_mount(&arguments.path)?;
-    let within = entry.within(&path).unwrap_or_default();
-    let loaded = cluster_of(&arguments.show.cluster, &entry)?;
-    let (attributes, places) = block_on(ask(&loaded, &within))?;
-    let view = WhereView {
-        path: path.display().to_string(),
-        inode: attributes.inode.get(),
-        data: attributes.file.as_ref().map(|file| file.data),
-        length_bytes: attributes.length_bytes,
-        chunk_size_bytes: attributes.file.as_ref().map(|file| file.layout.chunk_size_bytes),
-        chunks: places
-            .iter()
-            .map(|place| ChunkView {
-                index: place.index.get(),
-                chain: chain_view(&place.chain),
-            })
-            .collect(),
+/// A connection whose paths begin at a mount point.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub(crate) client: AdminClient,
+    pub(crate) loaded: Loaded,
+    /// The inode at the mount point.
+    pub(crate) top: InodeId,
+    /// The mount's token, if the credentials of this connection are those of its holder.
+    pub(crate) token: Option<String>,
+}
+
+/// What a mount says about a path.
+struct Shown {
+    cluster: ClusterId,
+    inode: InodeId,
+    token: Option<String>,
+}
+
+fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::new(format!("{}: {error}", path.display()))
+}
+
+fn shown(path: &Path) -> Outcome<Shown> {
+    let mut value = vec![0; ATTRIBUTE_MAX_BYTES];
+    let length = rustix::fs::lgetxattr(path, MOUNT_ATTRIBUTE, &mut value[..]).map_err(|error| match error {
+        rustix::io::Errno::OPNOTSUPP => Failure::new(format!(
+            "{}: its mount runs an earlier version of dfs; mount it again",
+            path.display()
+        )),
+        error => failed(path)(error.into()),
+    })?;
+    let text = String::from_utf8_lossy(&value[..length]);
+    let mut words = text.split_whitespace();
+    let mut read = || {
+        Some(Shown {
+            cluster: words.next()?.parse().ok()?,
+            inode: InodeId(words.next()?.parse().ok()?),
+            token: words.next().map(str::to_owned),
+        })
     };
-    output::print(arguments.show.output, &view, || print(&view))
+    read().ok_or_else(|| Failure::new(format!("{} is not on a mount of dfs", path.display())))
 }
 
-async fn ask(loaded: &Loaded, within: &Path) -> Outcome<(Attributes, Vec<ChunkPlace>)> {
-    let client = loaded.connect_admin().await?;
-    let attributes = client.resolve(within.as_os_str().as_bytes()).await?;
-    let places = client.locate(&attributes).await?;
-    client.close().await;
-    Ok((attributes, places))
-}
+impl Place {
+    /// Something that exists. A symlink is followed only if a slash comes after it.
+    pub(crate) fn of(path: &Path) -> Outcome<Self> {
+        fs::symlink_metadata(path).map_err(failed(path))?;
+        Self::planned(path)
+    }
 
-/// The path, with symlinks resolved except in the last component, and the mount that it is on.
-pub(crate) fn on_a_mount(path: &Path) -> Outcome<(PathBuf, MountEntry)> {
-    let failed = |error: io::Error| Failure::new(format!("{}: {error}", path.display()));
-    let absolute = std::path::absolute(path).map_err(failed)?;
-    std::fs::symlink_metadata(&absolute).map_err(failed)?;
-    let resolved = match (absolute.parent(), absolute.file_name()) {
-        (Some(parent), Some(name)) => parent.canonicalize().map_err(failed)?.join(name),
-        _ => absolute,
-    };
-    let entry = mount_of(&resolved, path)?;
-    Ok((resolved, entry))
-}
+    /// Something that exists, at the end of all symlinks.
+    pub(crate) fn of_directory(path: &Path) -> Outcome<Self> {
+        Self::at(path.canonicalize().map_err(failed(path))?, path)
+    }
 
-/// Like [`on_a_mount`], but accesses nothing on the mount, because every access can cost another
-/// mount a lease. So it does not follow symlinks.
-pub(crate) fn on_a_mount_unseen(path: &Path) -> Outcome<(PathBuf, MountEntry)> {
-    let absolute = std::path::absolute(path).map_err(|error| Failure::new(format!("{}: {error}", path.display())))?;
-    let mut plain = PathBuf::new();
-    for component in absolute.components() {
-        match component {
-            Component::ParentDir => {
+    /// Like [`Self::of`], for something that may not exist, or no longer.
+    pub(crate) fn planned(path: &Path) -> Outcome<Self> {
+        let absolute = std::path::absolute(path).map_err(failed(path))?;
+        let bytes = path.as_os_str().as_bytes();
+        let keeps_last = absolute.file_name().is_some() && !bytes.ends_with(b"/") && !bytes.ends_with(b"/.");
+        let mut known = absolute.ancestors().skip(keeps_last.into());
+        let known = known.find_map(|above| Some((above.canonicalize().ok()?, absolute.strip_prefix(above).ok()?)));
+        let (mut resolved, rest) = known.unwrap_or((PathBuf::new(), &absolute));
+        if rest.components().any(|part| part == Component::ParentDir) {
+            return Err(Failure::usage(format!(
+                "{}: `..` follows a directory that is missing",
+                path.display()
+            )));
+        }
+        resolved.extend(rest);
+        Self::at(resolved, path)
+    }
+
+    /// Looks at nothing on a mount of dfs, which may hang, and where every access can cost another
+    /// mount a lease. So it follows only the symlinks that lead to the mount.
+    pub(crate) fn unseen(path: &Path) -> Outcome<Self> {
+        let entries = mounts::mounted().map_err(failed(path))?;
+        let mut plain = PathBuf::new();
+        for component in std::path::absolute(path).map_err(failed(path))?.components() {
+            if component == Component::ParentDir {
                 plain.pop();
+                continue;
             }
-            other => plain.push(other),
+            plain.push(component);
+            let is_local = deepest(&entries, &plain).is_none_or(|entry| entry.file_system != FILE_SYSTEM_TYPE);
+            if is_local && plain.is_symlink() {
+                plain = plain.canonicalize().map_err(failed(path))?;
+            }
+        }
+        Self::at(plain, path)
+    }
+
+    fn at(path: PathBuf, named: &Path) -> Outcome<Self> {
+        match deepest(&mounts::mounted().map_err(failed(named))?, &path) {
+            Some(mount) if mount.file_system == FILE_SYSTEM_TYPE => Ok(Self {
+                mount: mount.clone(),
+                path,
+            }),
+            _ => Err(Failure::new(format!("{} is not on a mount of dfs", named.display()))),
         }
     }
-    let entry = mount_of(&plain, path)?;
-    Ok((plain, entry))
-}
 
-/// Like [`on_a_mount`] for something that may not exist: only the part of the path that exists is
-/// resolved.
-pub(crate) fn on_a_mount_once(path: &Path) -> Outcome<(PathBuf, MountEntry)> {
-    let absolute = std::path::absolute(path).map_err(|error| Failure::new(format!("{}: {error}", path.display())))?;
-    let resolved = absolute
-        .ancestors()
-        .skip(1)
-        .find_map(|above| Some(above.canonicalize().ok()?.join(absolute.strip_prefix(above).ok()?)))
-        .unwrap_or(absolute);
-    let entry = mount_of(&resolved, path)?;
-    Ok((resolved, entry))
-}
+    /// The path from the mount point.
+    pub(crate) fn relative(&self) -> &Path {
+        self.path.strip_prefix(&self.mount.mount_point).unwrap_or(&self.path)
+    }
 
-fn mount_of(resolved: &Path, path: &Path) -> Outcome<MountEntry> {
-    let failed = |error: io::Error| Failure::new(format!("{}: {error}", path.display()));
-    let entries = mounts::mounted().map_err(failed)?;
-    let under = entries
-        .into_iter()
-        .filter(|entry| resolved.starts_with(&entry.mount_point));
-    let deepest = under.max_by_key(|entry| entry.mount_point.as_os_str().len());
-    match deepest {
-        Some(entry) if entry.file_system == FILE_SYSTEM_TYPE => Ok(entry),
-        _ => Err(Failure::new(format!("{} is not on a mount of dfs", path.display()))),
+    /// The same, for a [`Cluster`]'s client.
+    pub(crate) fn bytes(&self) -> &[u8] {
+        self.relative().as_os_str().as_bytes()
+    }
+
+    pub(crate) fn inode(&self) -> Outcome<InodeId> {
+        Ok(shown(&self.path)?.inode)
+    }
+
+    pub(crate) fn cluster(&self) -> Outcome<ClusterId> {
+        Ok(shown(&self.mount.mount_point)?.cluster)
+    }
+
+    /// The mount points below it.
+    pub(crate) fn mounts_below(&self) -> Outcome<BTreeSet<PathBuf>> {
+        let all = mounts::mounted().map_err(failed(&self.path))?.into_iter();
+        Ok(all
+            .map(|entry| entry.mount_point)
+            .filter(|at| at.starts_with(&self.path) && *at != self.path)
+            .collect())
+    }
+
+    /// Visits the files and directories below it on the same mount, each before its entries.
+    pub(crate) fn walk(&self, mut visit: impl FnMut(&Path, FileType) -> Outcome<()>) -> Outcome<()> {
+        let foreign = self.mounts_below()?;
+        let is_directory = fs::symlink_metadata(&self.path).map_err(failed(&self.path))?.is_dir();
+        let mut left: Vec<_> = is_directory.then(|| self.path.clone()).into_iter().collect();
+        while let Some(directory) = left.pop() {
+            for entry in fs::read_dir(&directory).map_err(failed(&directory))? {
+                let entry = entry.map_err(failed(&directory))?;
+                let (path, kind) = (entry.path(), entry.file_type().map_err(failed(&directory))?);
+                if (kind.is_file() || kind.is_dir()) && !foreign.contains(&path) {
+                    visit(&path, kind)?;
+                    left.extend(kind.is_dir().then_some(path));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Connects to the mount's cluster: with the file that the arguments name, or else with the one
+    /// that the mount shows as its source.
+    ///
+    /// # Errors
+    /// Also if the mount does not allow that use.
+    pub(crate) async fn connect(&self, arguments: &ClusterArgs, wanted: Use) -> Outcome<Cluster> {
+        let (mount, named) = (shown(&self.mount.mount_point)?, self.path.display());
+        let needed = match wanted {
+            Use::Read => Permissions::NONE,
+            Use::Change => Permissions::WRITE,
+            Use::Destroy => Permissions::DELETE,
+            Use::Grant(permissions) => permissions,
+        };
+        if self.mount.is_read_only && !Permissions::READ.contains(needed) {
+            return Err(Failure::new(format!(
+                "{named} is on a read-only mount; nothing is changed"
+            )));
+        }
+        let claims = mount
+            .token
+            .as_deref()
+            .map(dfs_crypto::token::inspect)
+            .transpose()
+            .map_err(dfs_common::Error::from)?;
+        if let Some(claims) = &claims
+            && !claims.permissions.join(",").parse::<Permissions>()?.contains(needed)
+        {
+            return Err(Failure::new(format!(
+                "{named} is on a mount whose token lacks the permission {needed}; nothing is changed"
+            )));
+        }
+        let source = Path::new(&self.mount.source);
+        let loaded = if arguments.cluster.is_none() && source.exists() {
+            config::read(source)?
+        } else {
+            config::find(arguments)?
+        };
+        if loaded.config.cluster_id()? != mount.cluster {
+            let file = loaded.path.display();
+            return Err(Failure::usage(format!(
+                "{named} is on a mount of another cluster than that of {file}"
+            )));
+        }
+        let is_holder = |holder: &str| {
+            loaded
+                .strongest_credentials()
+                .is_ok_and(|it| it.name().to_string() == holder)
+        };
+        let token = mount
+            .token
+            .filter(|_| claims.is_some_and(|claims| is_holder(&claims.cnf.kid)));
+        let client = loaded.connect_admin().await?.below(mount.inode, token.clone());
+        Ok(Cluster {
+            client,
+            loaded,
+            top: mount.inode,
+            token,
+        })
     }
 }
 
-/// The cluster that the arguments name, or else the one whose file the mount shows as its source.
-pub(crate) fn cluster_of(cluster: &ClusterArgs, entry: &MountEntry) -> Outcome<Loaded> {
-    let source = PathBuf::from(&entry.source);
-    if cluster.cluster.is_none() && source.exists() {
-        return config::read(&source);
-    }
-    config::find(cluster)
+/// The mount that shows this path: the last one that was mounted on the way to it.
+fn deepest<'a>(entries: &'a [MountEntry], path: &Path) -> Option<&'a MountEntry> {
+    let on_the_way = entries.iter().filter(|entry| path.starts_with(&entry.mount_point));
+    on_the_way.max_by_key(|entry| entry.mount_point.as_os_str().len())
 }
 
-fn print(view: &WhereView) {
-    let chunk_size = view.chunk_size_bytes.map_or(String::new(), |size| {
-        format!(", chunks of {}", output::bytes(u64::from(size)))
-    });
-    output::line(&format!(
-        "{}: inode {}, {}{chunk_size}",
-        view.path,
-        view.inode,
-        output::bytes(view.length_bytes)
-    ));
-    if view.chunks.is_empty() {
-        output::line("no chunks: it has no data of its own");
-        return;
+impl Cluster {
+    /// # Errors
+    /// Also if the mount shows another inode there.
+    pub(crate) async fn attributes(&self, place: &Place) -> Outcome<Attributes> {
+        let found = self
+            .client
+            .resolve(place.bytes())
+            .await
+            .map_err(|error| error.context(place.path.display()))?;
+        if found.inode != place.inode()? {
+            return Err(Failure::new(format!(
+                "{} has just been replaced; nothing is changed",
+                place.path.display()
+            )));
+        }
+        Ok(found)
     }
-    let mut table = Table::new(&["CHUNK", "CHAIN", "EPOCH", "MEMBERS, HEAD FIRST"]);
-    for chunk in &view.chunks {
-        let members = chunk.chain.members.iter();
-        let members = members.map(|member| format!("{} {}", member.name, output::coloured(&member.state)));
-        table.row([
-            chunk.index.to_string(),
-            chunk.chain.id.to_string(),
-            chunk.chain.epoch.to_string(),
-            members.collect::<Vec<_>>().join(", "),
-        ]);
+
+    /// The path from the root of the cluster.
+    pub(crate) async fn path_in_cluster(&self, place: &Place) -> Outcome<String> {
+        let top = self.client.paths_of(vec![self.top]).await?.pop().flatten();
+        let top = top.or_else(|| (self.top == InodeId::ROOT).then(Vec::new));
+        let top = top.ok_or_else(|| {
+            Failure::new(format!(
+                "the directory at {} was removed",
+                place.mount.mount_point.display()
+            ))
+        })?;
+        let whole = String::from_utf8_lossy(&[&top, &b"/"[..], place.bytes()].concat()).into_owned();
+        Ok(format!("/{}", whole.trim_matches('/')))
     }
-    table.print();
 }

@@ -1,7 +1,7 @@
 //! `dfs policy`: reads and sets policies as extended attributes through the mount, with the
 //! caller's permissions.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use dfs_common::policy::ATTRIBUTE_PREFIX;
 use dfs_common::{Level, Policy, PolicyChange, Profile};
@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::args::PolicyVerb;
 use crate::failure::{Code, Failure, Outcome};
-use crate::place::on_a_mount;
+use crate::place::Place;
 use crate::runtime::block_on;
 use crate::{output, status};
 
@@ -36,21 +36,7 @@ struct FloorView {
 pub(crate) fn run(verb: &PolicyVerb) -> Outcome {
     match verb {
         PolicyVerb::Get { path, output } => {
-            let (path, _) = on_a_mount(path)?;
-            let policy = Policy {
-                read: get(&path, "read_level")?,
-                write: get(&path, "write_level")?,
-                conflict: get(&path, "conflict")?,
-                trash: get(&path, "trash")?,
-            };
-            let view = PolicyView {
-                path: path.display().to_string(),
-                read: policy.read,
-                write: policy.write,
-                profile: policy.profile().map(Profile::name),
-                conflict: policy.conflict.to_string(),
-                trash: policy.trash.to_string(),
-            };
+            let view = view(&Place::of(path)?.path)?;
             output::print(*output, &view, || print(&view))
         }
         PolicyVerb::Set {
@@ -62,15 +48,22 @@ pub(crate) fn run(verb: &PolicyVerb) -> Outcome {
             trash,
             recursive,
         } => {
-            let (path, _) = on_a_mount(path)?;
+            let place = Place::of(path)?;
             let change = PolicyChange {
                 read: *read,
                 write: *write,
                 conflict: *conflict,
                 trash: *trash,
             };
-            let reach = if *recursive { Reach::AllBelow } else { Reach::PathAlone };
-            set_all(&path, &attributes(change, *profile), reach)?;
+            let attributes = attributes(change, *profile);
+            set(&place.path, &attributes)?;
+            if *recursive {
+                place.walk(|path, _| set(path, &attributes))?;
+            }
+            // Who may write to a file need not be allowed to read its policy.
+            if let Ok(view) = view(&place.path) {
+                print(&view);
+            }
             Ok(Code::Ok)
         }
         PolicyVerb::Floor { write, show } => block_on(async {
@@ -86,6 +79,24 @@ pub(crate) fn run(verb: &PolicyVerb) -> Outcome {
             })
         }),
     }
+}
+
+fn view(path: &Path) -> Outcome<PolicyView> {
+    let policy = Policy {
+        read: get(path, "read_level")?,
+        write: get(path, "write_level")?,
+        conflict: get(path, "conflict")?,
+        trash: get(path, "trash")?,
+    };
+    let view = PolicyView {
+        path: path.display().to_string(),
+        read: policy.read,
+        write: policy.write,
+        profile: policy.profile().map(Profile::name),
+        conflict: policy.conflict.to_string(),
+        trash: policy.trash.to_string(),
+    };
+    Ok(view)
 }
 
 fn attributes(change: PolicyChange, profile: Option<Profile>) -> Vec<(&'static str, String)> {
@@ -128,35 +139,15 @@ fn get<T: std::str::FromStr<Err = dfs_common::Error>>(path: &Path, name: &str) -
         .map_err(|error: dfs_common::Error| Failure::new(format!("{}: {}", path.display(), error.detail)))
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reach {
-    PathAlone,
-    /// The path and everything below it, except symlinks and special files. They have no policy.
-    AllBelow,
-}
-
-fn set_all(path: &Path, attributes: &[(&str, String)], reach: Reach) -> Outcome<()> {
-    let mut left: Vec<(PathBuf, bool)> = vec![(path.to_path_buf(), true)];
-    while let Some((path, named)) = left.pop() {
-        let io = |error: std::io::Error| Failure::new(format!("{}: {error}", path.display()));
-        let kind = std::fs::symlink_metadata(&path).map_err(io)?.file_type();
-        if !named && !kind.is_file() && !kind.is_dir() {
-            continue;
-        }
-        for (name, value) in attributes {
-            lsetxattr(
-                &path,
-                format!("{ATTRIBUTE_PREFIX}{name}"),
-                value.as_bytes(),
-                XattrFlags::empty(),
-            )
-            .map_err(|error| failed(&path, error))?;
-        }
-        if reach == Reach::AllBelow && kind.is_dir() {
-            for entry in std::fs::read_dir(&path).map_err(io)? {
-                left.push((entry.map_err(io)?.path(), false));
-            }
-        }
+fn set(path: &Path, attributes: &[(&str, String)]) -> Outcome<()> {
+    for (name, value) in attributes {
+        lsetxattr(
+            path,
+            format!("{ATTRIBUTE_PREFIX}{name}"),
+            value.as_bytes(),
+            XattrFlags::empty(),
+        )
+        .map_err(|error| failed(path, error))?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::Parser;
+use clap::FromArgMatches;
 use clap::error::ErrorKind;
 use rustix::process::DumpableBehavior;
 use tracing_subscriber::EnvFilter;
@@ -16,7 +16,7 @@ use crate::args::{Cli, Verb};
 use crate::failure::{Code, Failure, Outcome};
 use crate::log_bound::{Bounded, Lines};
 use crate::log_file::LogFile;
-use crate::{mounting, output};
+use crate::{help, mounting, output};
 
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>, command: fn(&Cli) -> Outcome) -> ExitCode {
     let arguments: Vec<_> = arguments.collect();
@@ -25,9 +25,9 @@ pub(crate) fn run(arguments: impl Iterator<Item = OsString>, command: fn(&Cli) -
         .is_some_and(|name| Path::new(name).file_name().is_some_and(|name| name == "mount.dfs"));
     let parsed = if as_mount_helper {
         mounting::helper_arguments(&arguments)
-            .and_then(|arguments| Cli::try_parse_from(arguments).map_err(|error| Failure::usage(error.to_string())))
+            .and_then(|arguments| parse(arguments).map_err(|error| Failure::usage(error.to_string())))
     } else {
-        match Cli::try_parse_from(&arguments) {
+        match parse(&arguments) {
             Ok(cli) => Ok(cli),
             Err(error) => {
                 let code = match error.kind() {
@@ -46,6 +46,10 @@ pub(crate) fn run(arguments: impl Iterator<Item = OsString>, command: fn(&Cli) -
             failure.code.into()
         }
     }
+}
+
+fn parse(arguments: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Cli, clap::Error> {
+    Cli::from_arg_matches(&help::command().try_get_matches_from(arguments)?)
 }
 
 fn start(cli: &Cli, command: fn(&Cli) -> Outcome) -> Outcome {

@@ -9,8 +9,9 @@ use crate::args::{ClusterArgs, LimitArgs, QuotaVerb, WhereArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::names::{gid_of, group_name, uid_of, user_name};
 use crate::output::{self, Table};
+use crate::place::Use;
 use crate::runtime::block_on;
-use crate::volume::{containing, usage_cells};
+use crate::volume::{containing, describe, usage_cells};
 
 #[derive(Debug, Serialize)]
 struct View {
@@ -50,17 +51,19 @@ async fn set(
     cluster: &ClusterArgs,
     whose: impl FnOnce(&Principals) -> Outcome<Account>,
 ) -> Outcome {
-    let (client, volume, _) = containing(path, cluster).await?;
+    let (client, volume, _) = containing(path, cluster, Use::Change).await?;
     let account = whose(&client.principals().await?)?;
     let before = client.quotas(volume.id).await?.remove(&account).unwrap_or_default();
-    let change = VolumeChange::Quota(account, limits.applied_to(before.limits));
+    let limits = limits.applied_to(before.limits);
+    let change = VolumeChange::Quota(account, limits);
     client.set_volume(volume.root, change).await.map_err(Failure::plain)?;
     client.close().await;
+    output::line(&format!("{account} in volume {}: {}", volume.path, describe(limits)));
     Ok(Code::Ok)
 }
 
 async fn list(WhereArgs { path, show }: &WhereArgs) -> Outcome {
-    let (client, volume, _) = containing(path, &show.cluster).await?;
+    let (client, volume, _) = containing(path, &show.cluster, Use::Read).await?;
     let (known, quotas) = (client.principals().await?, client.quotas(volume.id).await?);
     client.close().await;
     let views: Vec<_> = quotas

@@ -87,11 +87,14 @@ pub(crate) fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let node = config::node_of(&loaded)?;
     files::make_private_directory(&node.data)?;
     let ended = runtime::block_on(async {
+        lateness::watch(lateness::SERVER_PAUSE);
+        let descriptors = runtime::raise_descriptors();
         let shutdown = on_signal()?;
         if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
             return Ok(Ok(()));
         }
         let server = KeyServer::start(&loaded.config, node, arguments.listen.unwrap_or(node.listen)).await?;
+        runtime::log_descriptors(descriptors);
         protection.log();
         metrics::export(Role::Keys, arguments.metrics.or(node.metrics), |_| {});
         let ended = server.run_until(shutdown.clone()).await;

@@ -1,8 +1,9 @@
 //! `dfs status`: what the metadata leader knows about the cluster.
 
 use dfs_client::AdminClient;
+use dfs_common::wire::keys::WrapperKind;
 use dfs_common::wire::meta::{ClusterStatus, ResyncProgress};
-use dfs_common::{ChainInfo, Duty, ErrorCode};
+use dfs_common::{ChainInfo, Duty, ErrorCode, NodeName, Role};
 use dfs_health::{Finding, Health, findings};
 use serde::Serialize;
 
@@ -18,6 +19,7 @@ pub(crate) struct StatusView {
     pub(crate) health: Health,
     pub(crate) cluster: String,
     pub(crate) meta: MetaView,
+    pub(crate) keys: Vec<KeyServerView>,
     pub(crate) storage: Vec<StorageView>,
     pub(crate) chains: Vec<ChainView>,
     pub(crate) resyncs: Vec<ResyncView>,
@@ -44,6 +46,15 @@ pub(crate) struct MetaMemberView {
     /// Space used on its disk, by any program.
     pub(crate) used_bytes: Option<u64>,
     pub(crate) total_bytes: Option<u64>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct KeyServerView {
+    pub(crate) name: String,
+    pub(crate) address: String,
+    pub(crate) state: &'static str,
+    pub(crate) log_index: Option<u64>,
+    pub(crate) wrapper: Option<WrapperKind>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -131,11 +142,41 @@ pub(crate) fn resync_view(resync: &ResyncProgress) -> ResyncView {
     }
 }
 
+fn key_server_views(status: &ClusterStatus) -> Vec<KeyServerView> {
+    let reports = || {
+        status
+            .key_servers
+            .iter()
+            .filter_map(|(name, report)| Some((*name, report.as_ref()?)))
+    };
+    let views = status.key_addresses.iter().map(|(id, address)| {
+        let name = NodeName::new(Role::Keys, id.0);
+        let report = reports().find(|(other, _)| *other == name).map(|(_, report)| report);
+        let state = match report {
+            None if status.locked_out.contains_key(&name) => "locked-out",
+            None if status.unheard.contains(&name) => "unknown",
+            None => "down",
+            Some(report) if report.leads => "leader",
+            Some(_) if reports().any(|(_, other)| other.unreached.contains(id)) => "outside",
+            Some(_) => "follower",
+        };
+        KeyServerView {
+            name: name.to_string(),
+            address: address.to_string(),
+            state,
+            log_index: report.and_then(|report| report.log_index),
+            wrapper: report.map(|report| report.wrapper),
+        }
+    });
+    views.collect()
+}
+
 pub(crate) fn view(status: &ClusterStatus) -> StatusView {
     let findings = findings(status);
     StatusView {
         health: Health::of(&findings),
         cluster: status.cluster.to_string(),
+        keys: key_server_views(status),
         meta: MetaView {
             leader: status.leader.map(meta_name),
             term: status.term,
@@ -191,7 +232,10 @@ pub(crate) fn view(status: &ClusterStatus) -> StatusView {
 /// Whether files can be created and written. A mount needs no more, even if the cluster is not
 /// healthy.
 pub(crate) fn usable(status: &ClusterStatus) -> bool {
-    findings(status).iter().all(|finding| finding.severity < Health::Failed)
+    let is_about_old_files = |finding: &Finding| finding.code == dfs_common::HealthCode::KeysLost;
+    findings(status)
+        .iter()
+        .all(|finding| finding.severity < Health::Failed || is_about_old_files(finding))
 }
 
 pub(crate) async fn connect(arguments: &ClusterArgs) -> Outcome<AdminClient> {
@@ -208,6 +252,7 @@ pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
         Err(error) if error.code == ErrorCode::NotLeader => Ok(StatusView {
             health: Health::Failed,
             cluster: loaded.config.cluster.clone(),
+            keys: Vec::new(),
             meta: MetaView {
                 leader: None,
                 term: 0,
@@ -263,7 +308,7 @@ fn print_tables(view: &StatusView) {
         view.meta.leader.as_deref().unwrap_or("none"),
         view.meta.term
     ));
-    output::line(&format!(
+    output::document(&format!(
         "{} inodes, {} orphans, {} sessions\n",
         view.inodes, view.orphans, view.sessions
     ));
@@ -282,18 +327,28 @@ fn print_tables(view: &StatusView) {
     }
     meta.print();
     output::line("");
-    let mut storage = Table::new(&["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL"]);
-    for node in &view.storage {
-        storage.row([
-            node.name.clone(),
-            output::coloured(node.state),
-            node.duty.to_owned(),
-            node.address.clone(),
-            output::bytes(node.used_bytes),
-            output::bytes(node.total_bytes),
-        ]);
+    if !view.keys.is_empty() {
+        let mut keys = Table::new(&["KEYS", "STATE", "ADDRESS", "LOG INDEX", "WRAPPER"]);
+        for server in &view.keys {
+            let known = [
+                server.log_index.map(|it| it.to_string()),
+                server.wrapper.map(|it| it.to_string()),
+            ];
+            let cells = [
+                server.name.clone(),
+                output::coloured(server.state),
+                server.address.clone(),
+            ];
+            keys.row(
+                cells
+                    .into_iter()
+                    .chain(known.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))),
+            );
+        }
+        keys.print();
+        output::line("");
     }
-    storage.print();
+    print_storage(&view.storage);
     output::line("");
     print_chains(&view.chains);
     for resync in &view.resyncs {
@@ -302,6 +357,21 @@ fn print_tables(view: &StatusView) {
     for finding in &view.findings {
         output::line(&format!("! {}: {}", finding.code, finding.detail));
     }
+}
+
+pub(crate) fn print_storage(nodes: &[StorageView]) {
+    let mut table = Table::new(&["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL"]);
+    for node in nodes {
+        table.row([
+            node.name.clone(),
+            output::coloured(node.state),
+            node.duty.to_owned(),
+            node.address.clone(),
+            output::bytes(node.used_bytes),
+            output::bytes(node.total_bytes),
+        ]);
+    }
+    table.print();
 }
 
 pub(crate) fn print_chains(chains: &[ChainView]) {
@@ -382,6 +452,11 @@ pub(crate) mod tests {
             key_servers: Vec::new(),
             lacks_key_service: false,
             expiring: Vec::new(),
+            key_addresses: [].into(),
+            unheard: Vec::new(),
+            locked_out: [].into(),
+            unconfirmed: Vec::new(),
+            short_trail: None,
         }
     }
 

@@ -9,11 +9,10 @@ use rustix::io::Errno;
 
 use crate::args::SyncArgs;
 use crate::failure::{Code, Failure, Outcome};
-use crate::place::on_a_mount;
+use crate::place::Place;
 
 pub(crate) fn run(args: &SyncArgs) -> Outcome {
-    let (_, entry) = on_a_mount(&args.path)?;
-    make_durable(&entry.mount_point)?;
+    make_durable(&Place::of_directory(&args.path)?.mount.mount_point)?;
     Ok(Code::Ok)
 }
 

@@ -1,16 +1,15 @@
 //! `dfs token`: gives, lists, checks and revokes tokens.
 
-use std::os::unix::fs::MetadataExt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use dfs_common::{ClusterId, InodeId, TokenInfo, TokenRequest, UserId};
+use dfs_common::{ClusterId, TokenInfo, TokenRequest, UserId};
 use dfs_crypto::token::{self, Claims};
 use serde::Serialize;
 
 use crate::args::{ClusterArgs, TokenVerb};
 use crate::failure::{Code, Failure, Outcome};
 use crate::output::{self, Table};
-use crate::place::{cluster_of, on_a_mount};
+use crate::place::{Place, Use};
 use crate::runtime::block_on;
 use crate::{config, files};
 
@@ -38,25 +37,27 @@ pub(crate) fn run(verb: &TokenVerb) -> Outcome {
             within,
             cluster,
         } => {
-            let (path, entry) = on_a_mount(path)?;
-            let found =
-                std::fs::metadata(&path).map_err(|error| Failure::new(format!("{}: {error}", path.display())))?;
+            let place = Place::of_directory(path)?;
             let request = TokenRequest {
-                inode: InodeId(found.ino()),
+                inode: place.inode()?,
                 permissions: *permissions,
                 seconds: *seconds,
                 holder: to.clone(),
                 user: user.clone(),
             };
             let within = within.as_deref().map(files::read_text).transpose()?;
-            let loaded = cluster_of(cluster, &entry)?;
             let issued = block_on(async {
-                let client = loaded.connect_admin().await?;
-                let issued = client.issue_token(request, within).await?;
-                client.close().await;
+                let cluster = place.connect(cluster, Use::Grant(*permissions)).await?;
+                let issued = cluster.client.issue_token(request, within.or(cluster.token)).await?;
+                cluster.client.close().await;
                 Outcome::Ok(issued)
             })?;
             output::line(&issued);
+            let time = dfs_common::time::readable_seconds(*seconds);
+            output::complain(&format!(
+                "it grants {permissions} in {} for {time}",
+                place.path.display()
+            ));
             Ok(Code::Ok)
         }
         TokenVerb::List(show) => block_on(async {
@@ -90,7 +91,7 @@ pub(crate) fn run(verb: &TokenVerb) -> Outcome {
         }
         TokenVerb::Keys { cluster } => {
             let (keys, _) = block_on(keys(cluster))?;
-            output::line(&keys);
+            output::document(&keys);
             Ok(Code::Ok)
         }
     }

@@ -1,25 +1,33 @@
 //! `dfs verify`: reads every block of the files on every replica and opens it with the files' keys.
 
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::Context;
 use dfs_client::AdminClient;
 use dfs_client::verify::FileReport;
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
+use dfs_common::{ErrorCode, InodeId};
 use dfs_crypto::Keyring;
-use dfs_fuse::mounts::MountEntry;
 use serde::Serialize;
 
 use crate::args::VerifyArgs;
-use crate::config::Loaded;
+
 use crate::failure::{Code, Failure, Outcome};
 use crate::names::storage_name;
 use crate::output;
-use crate::place::{cluster_of, on_a_mount};
-use crate::runtime::block_on;
+use crate::place::{Place, Use};
+use crate::runtime::runtime;
 
 /// How many lines a table has about one replica of a file; JSON has all.
 const SHOWN: usize = 10;
+
+/// Files that are checked at a time.
+const WORKERS: usize = 16;
+
+/// Files whose attributes are fetched in one session.
+const BATCH: usize = 1_024;
 
 #[derive(Debug, Serialize)]
 struct FileView {
@@ -28,6 +36,8 @@ struct FileView {
     replicas: Vec<ReplicaView>,
     /// Chunks that could not be checked on every replica.
     missing: Vec<String>,
+    /// Why the file could not be opened.
+    error: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -39,11 +49,9 @@ struct ReplicaView {
 }
 
 pub(crate) fn run(arguments: &VerifyArgs) -> Outcome {
-    let (path, entry) = on_a_mount(&arguments.path)?;
-    let loaded = cluster_of(&arguments.show.cluster, &entry)?;
-    let files = files_below(&path)?;
-    let views = block_on(verify(&loaded, &entry, &files))?;
-    output::print(arguments.show.output, &views, || print(&views))?;
+    let place = Place::of(&arguments.path)?;
+    let views = verify(&place, arguments)?;
+    output::print(arguments.show.output, &views, || print(&place.path, &views))?;
     if views.iter().any(|view| !view.sound) {
         return Ok(Code::Failed);
     }
@@ -55,48 +63,96 @@ pub(crate) fn run(arguments: &VerifyArgs) -> Outcome {
 }
 
 /// The file, or every regular file of the directory.
-fn files_below(path: &Path) -> Outcome<Vec<PathBuf>> {
-    let mut left = vec![path.to_path_buf()];
-    let mut files = Vec::new();
-    while let Some(at) = left.pop() {
-        let io = |error: std::io::Error| Failure::new(format!("{}: {error}", at.display()));
-        let kind = std::fs::symlink_metadata(&at).map_err(io)?.file_type();
-        if kind.is_file() {
-            files.push(at);
-        } else if kind.is_dir() {
-            for entry in std::fs::read_dir(&at).map_err(io)? {
-                left.push(entry.map_err(io)?.path());
-            }
-        } else if at == path {
-            return Err(Failure::new(format!(
-                "{} is neither a regular file nor a directory: it has no blocks",
-                at.display()
-            )));
-        }
+fn files_below(place: &Place) -> Outcome<Vec<(PathBuf, InodeId)>> {
+    let (found, mut files) = (std::fs::symlink_metadata(&place.path)?, Vec::new());
+    if found.is_file() {
+        files.push((place.path.clone(), InodeId(found.ino())));
+    } else if !found.is_dir() {
+        return Err(Failure::new(format!(
+            "{} is neither a regular file nor a directory: it has no blocks",
+            place.path.display()
+        )));
     }
+    place.walk(|path, _| {
+        // It may have been removed meanwhile.
+        let found = std::fs::symlink_metadata(path).ok().filter(std::fs::Metadata::is_file);
+        files.extend(found.map(|found| (path.to_owned(), InodeId(found.ino()))));
+        Ok(())
+    })?;
     files.sort();
     Ok(files)
 }
 
-async fn verify(loaded: &Loaded, mount: &MountEntry, files: &[PathBuf]) -> Outcome<Vec<FileView>> {
-    let ring = Keyring::of_member(&loaded.config);
-    let ring = ring.with_context(|| format!("keys in {}", loaded.config.credentials.display()))?;
-    let client = loaded.connect_admin().await?;
-    let keys = client.keys(ring);
+fn verify(place: &Place, arguments: &VerifyArgs) -> Outcome<Vec<FileView>> {
+    let runtime = runtime()?;
+    let cluster = runtime.block_on(place.connect(&arguments.show.cluster, Use::Read))?;
+    let (client, config) = (&cluster.client, &cluster.loaded.config);
+    let keys =
+        client.keys(Keyring::of_member(config).with_context(|| format!("keys in {}", config.credentials.display()))?);
+    let files = files_below(place)?;
     let (mut views, progress) = (Vec::new(), dfs_console::Progress::new("verifying"));
-    for path in files {
-        progress.show(views.len() as u64, files.len() as u64);
-        views.push(one(&client, &keys, mount, path).await?);
+    for batch in files.chunks(BATCH) {
+        let reads: Vec<_> = batch
+            .iter()
+            .map(|&(_, inode)| NamespaceRead::GetAttributes { inode })
+            .collect();
+        let (answers, next) = (runtime.block_on(client.read_all(&reads))?, AtomicUsize::new(0));
+        let work = || {
+            let mut done = Vec::new();
+            while let at = next.fetch_add(1, Ordering::Relaxed)
+                && let Some(((path, _), answer)) = batch.get(at).zip(answers.get(at))
+            {
+                progress.show((views.len() + at) as u64, files.len() as u64);
+                let known = match answer {
+                    Ok(NamespaceAnswer::Attributes(found)) => Some(found.clone()),
+                    _ => None,
+                };
+                let file = Place {
+                    path: path.clone(),
+                    mount: place.mount.clone(),
+                };
+                done.extend(runtime.block_on(one(client, &keys, &file, known))?);
+            }
+            Outcome::Ok(done)
+        };
+        let done: Vec<_> = std::thread::scope(|scope| {
+            let workers: Vec<_> = (0..WORKERS.min(batch.len())).map(|_| scope.spawn(work)).collect();
+            workers.into_iter().map(std::thread::ScopedJoinHandle::join).collect()
+        });
+        for done in done {
+            views.extend(done.map_err(|_| Failure::new("the check has met a bug in dfs"))??);
+        }
     }
-    client.close().await;
+    runtime.block_on(client.close());
+    views.sort_by(|a: &FileView, b| a.path.cmp(&b.path));
     Ok(views)
 }
 
-async fn one(client: &AdminClient, keys: &dfs_client::Keys, mount: &MountEntry, path: &Path) -> Outcome<FileView> {
-    let within = mount.within(path).unwrap_or_default();
-    let attributes = client.resolve(within.as_os_str().as_bytes()).await?;
-    let report = client.verify_file(&attributes, keys).await?;
-    Ok(view(path, report))
+/// `None`: the file was removed meanwhile.
+async fn one(
+    client: &AdminClient,
+    keys: &dfs_client::Keys,
+    file: &Place,
+    known: Option<Attributes>,
+) -> Outcome<Option<FileView>> {
+    let check = async {
+        // The lookup makes a mount report a file that it has only just made.
+        let attributes = match known {
+            Some(known) => known,
+            None => client.resolve(file.bytes()).await?,
+        };
+        client.verify_file(&attributes, keys).await
+    };
+    match check.await {
+        Ok(report) => Ok(Some(view(&file.path, report))),
+        Err(error) if error.code == ErrorCode::NotFound && !file.path.exists() => Ok(None),
+        Err(error) if error.retry_class() == dfs_common::RetryClass::Fatal => Ok(Some(FileView {
+            sound: false,
+            error: Some(error.to_string()),
+            ..view(&file.path, FileReport::default())
+        })),
+        Err(error) => Err(error.context(file.path.display()).into()),
+    }
 }
 
 fn view(path: &Path, report: FileReport) -> FileView {
@@ -114,11 +170,21 @@ fn view(path: &Path, report: FileReport) -> FileView {
             })
             .collect(),
         missing: report.missing,
+        error: None,
     }
 }
 
-fn print(views: &[FileView]) {
-    for view in views {
+/// Of a tree, it prints only what is wrong.
+fn print(named: &Path, views: &[FileView]) {
+    let is_named = |view: &FileView| Path::new(&view.path) == named;
+    for view in views
+        .iter()
+        .filter(|view| is_named(view) || !view.sound || !view.missing.is_empty())
+    {
+        if let Some(error) = &view.error {
+            output::line(&format!("{}: cannot be read: {error}", view.path));
+            continue;
+        }
         let replicas = view.replicas.iter();
         let opened: Vec<String> = replicas
             .map(|replica| format!("{} {} blocks", replica.name, replica.blocks))
@@ -148,5 +214,27 @@ fn print(views: &[FileView]) {
     }
     if views.is_empty() {
         output::line("no regular file there");
+    } else if !views.iter().any(is_named) {
+        let bad = views.iter().filter(|view| !view.sound).count();
+        let partly = views
+            .iter()
+            .filter(|view| view.sound && !view.missing.is_empty())
+            .count();
+        let blocks: u64 = views
+            .iter()
+            .flat_map(|view| &view.replicas)
+            .map(|replica| replica.blocks)
+            .sum();
+        let good = views.len() - bad - partly;
+        let rest = [(bad, "damaged or unreadable"), (partly, "not checked on every replica")];
+        let rest: String = rest
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .flat_map(|(count, what)| [format!(", {count} "), (*what).to_owned()])
+            .collect();
+        output::line(&format!(
+            "{} files with {blocks} blocks on all replicas: {good} sound{rest}",
+            views.len()
+        ));
     }
 }

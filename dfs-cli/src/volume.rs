@@ -1,19 +1,17 @@
 //! `dfs volume`: directories with limits of their own.
 
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use dfs_client::AdminClient;
 use dfs_common::wire::namespace::Attributes;
-use dfs_common::{InodeId, VolumeChange, VolumeInfo};
+use dfs_common::{VolumeChange, VolumeInfo, VolumeLimits};
 use serde::Serialize;
 
 use crate::args::{ClusterArgs, Named, VolumeArgs, VolumeVerb, WhereArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::names::{find_user, user_name};
 use crate::output::{self, Table};
-use crate::place::{cluster_of, on_a_mount, on_a_mount_once};
+use crate::place::{Place, Use};
 use crate::runtime::block_on;
 use crate::{config, files};
 
@@ -51,7 +49,7 @@ pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
             cluster,
         } => {
             let (volume, found) = block_on(async {
-                let (client, volume, found) = containing(path, cluster).await?;
+                let (client, volume, found) = containing(path, cluster, Use::Destroy).await?;
                 client.close().await;
                 Outcome::Ok((volume, found))
             })?;
@@ -62,7 +60,18 @@ pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
                     volume.path
                 )));
             }
-            let (path, _) = on_a_mount(path)?;
+            let place = Place::of_directory(path)?;
+            if let Some(other) = place
+                .mounts_below()?
+                .first()
+                .or((place.path == place.mount.mount_point).then_some(&place.path))
+            {
+                return Err(Failure::new(format!(
+                    "{} is a mount point; nothing is removed",
+                    other.display()
+                )));
+            }
+            let path = place.path;
             match if *with_files {
                 std::fs::remove_dir_all(&path)
             } else {
@@ -93,7 +102,7 @@ pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
 
 /// Makes the directory and those above it, and removes them again if it cannot become a volume.
 fn create(arguments: &VolumeArgs) -> Outcome {
-    let (path, _) = on_a_mount_once(&arguments.path)?;
+    let path = Place::planned(&arguments.path)?.path;
     let missing = files::missing_directories(&path);
     let make = || {
         files::make_public_directories(path.parent().unwrap_or(&path))?;
@@ -112,12 +121,14 @@ fn failed(path: &Path, error: &std::io::Error) -> Failure {
 }
 
 /// A connection to the cluster of a path on a mount, the path's volume, and its attributes.
-pub(crate) async fn containing(path: &Path, cluster: &ClusterArgs) -> Outcome<(AdminClient, VolumeInfo, Attributes)> {
-    let (path, entry) = on_a_mount(path)?;
-    let client = cluster_of(cluster, &entry)?.connect_admin().await?;
-    let found = client
-        .resolve(entry.within(&path).unwrap_or_default().as_os_str().as_bytes())
-        .await?;
+pub(crate) async fn containing(
+    path: &Path,
+    cluster: &ClusterArgs,
+    wanted: Use,
+) -> Outcome<(AdminClient, VolumeInfo, Attributes)> {
+    let place = Place::of_directory(path)?;
+    let cluster = place.connect(cluster, wanted).await?;
+    let (found, client) = (cluster.attributes(&place).await?, cluster.client);
     let volume = client
         .volumes()
         .await?
@@ -137,9 +148,9 @@ enum IfPlain {
 
 /// Changes what the arguments name. The rest stays as it is.
 async fn set(arguments: &VolumeArgs, if_plain: IfPlain) -> Outcome {
-    let (path, entry) = on_a_mount(&arguments.path)?;
-    let directory = InodeId(std::fs::metadata(&path).map_err(|error| failed(&path, &error))?.ino());
-    let client = cluster_of(&arguments.cluster, &entry)?.connect_admin().await?;
+    let place = Place::of_directory(&arguments.path)?;
+    let cluster = place.connect(&arguments.cluster, Use::Change).await?;
+    let (directory, client, path) = (cluster.attributes(&place).await?.inode, cluster.client, place.path);
     let known = client
         .volumes()
         .await?
@@ -162,6 +173,7 @@ async fn set(arguments: &VolumeArgs, if_plain: IfPlain) -> Outcome {
     let limits = arguments
         .limits
         .applied_to(known.as_ref().map(|volume| volume.limits).unwrap_or_default());
+    let said = format!("{}: {}", path.display(), describe(limits));
     let limits = (known.is_none() || !arguments.limits.is_empty()).then_some(VolumeChange::Limits(limits));
     for change in limits
         .into_iter()
@@ -173,15 +185,27 @@ async fn set(arguments: &VolumeArgs, if_plain: IfPlain) -> Outcome {
     if let Some((uid, gid)) = owner {
         std::os::unix::fs::chown(&path, Some(uid), gid).map_err(|error| failed(&path, &error))?;
     }
+    output::line(&said);
     Ok(Code::Ok)
 }
 
-async fn show(WhereArgs { path, show }: &WhereArgs) -> Outcome {
-    let (client, volume, _) = containing(path, &show.cluster).await?;
-    let (known, root) = (
-        client.principals().await?,
-        client.resolve(volume.path.as_bytes()).await?,
+/// The limits as they were understood.
+pub(crate) fn describe(VolumeLimits { bytes, inodes }: VolumeLimits) -> String {
+    let bytes = bytes.map_or_else(
+        || "no limit of bytes".to_owned(),
+        |bytes| format!("at most {} ({bytes} bytes)", output::bytes(bytes)),
     );
+    let inodes = inodes.map_or_else(
+        || "no limit of inodes".to_owned(),
+        |count| format!("at most {count} inodes"),
+    );
+    format!("{bytes}, {inodes}")
+}
+
+async fn show(WhereArgs { path, show }: &WhereArgs) -> Outcome {
+    let (client, volume, _) = containing(path, &show.cluster, Use::Read).await?;
+    let client = client.below(volume.root, None);
+    let (known, root) = (client.principals().await?, client.resolve(b"").await?);
     client.close().await;
     let detail = Detail {
         view: view(volume),

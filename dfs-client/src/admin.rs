@@ -2,17 +2,19 @@
 //! are.
 
 mod audit;
+mod backups;
 mod health;
 mod keys;
 mod observe;
 mod reason;
+mod replicas;
 mod retirement;
 mod tokens;
 mod trash;
 mod users;
 mod volumes;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,12 +26,12 @@ use dfs_common::conflict::ConflictEntry;
 use dfs_common::units::DATA_OWNERS_MAX;
 use dfs_common::wire::Lane;
 use dfs_common::wire::lease::LeaseKind;
-use dfs_common::wire::meta::{ClusterStatus, MetaDamage, MetaRequest, MetaResponse, NodeAction, SessionStatus};
+use dfs_common::wire::meta::{ClusterStatus, MetaDamage, MetaRequest, MetaResponse, NodeAction, SessionStatus, Update};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead, READS_MAX};
 use dfs_common::wire::storage::{ChunkSummary, NodeStatus, ScrubReport, StorageRequest, StorageResponse};
 use dfs_common::{
-    ChainId, ChunkId, ChunkIndex, ClusterId, DataId, Error, ErrorCode, FileLock, InodeId, Level, MetaId, MetaPlace,
-    Result, RoutingTable, RoutingVersion, SessionId, StorageId, ValidName,
+    ChunkId, ChunkIndex, ClusterId, DataId, Error, ErrorCode, FileLock, InodeId, Level, MetaId, MetaPlace, Result,
+    RoutingTable, RoutingVersion, SessionId, StorageId, ValidName,
 };
 use dfs_crypto::certificate::Credentials;
 use dfs_net::Endpoint;
@@ -45,9 +47,6 @@ pub use retirement::Retirement;
 /// The pause between two attempts to reach a node.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Chunks per request.
-const PAGE: u32 = 512;
-
 /// Chunks that `locate` lists for one file at most. A sparse file can have billions.
 const MAX_PLACES: u64 = 1 << 20;
 
@@ -60,6 +59,10 @@ pub struct AdminClient {
     key_servers: Vec<(MetaId, SocketAddr)>,
     cluster: ClusterId,
     deadline: Duration,
+    /// Where paths begin.
+    top: InodeId,
+    /// It limits every session.
+    token: Option<String>,
     /// Nodes that did not answer before a deadline.
     silent: Arc<Mutex<BTreeSet<StorageId>>>,
 }
@@ -134,8 +137,17 @@ impl AdminClient {
             key_servers: config.key_addresses().collect(),
             cluster,
             deadline,
+            top: InodeId::ROOT,
+            token: None,
             silent: Arc::default(),
         })
+    }
+
+    /// The same connection, with paths that begin at the directory `top`. With a token, it may do in
+    /// the namespace only what that allows.
+    #[must_use]
+    pub fn below(self, top: InodeId, token: Option<String>) -> Self {
+        Self { top, token, ..self }
     }
 
     pub async fn status(&self) -> Result<ClusterStatus> {
@@ -162,7 +174,7 @@ impl AdminClient {
     /// # Errors
     /// Why the group refuses it, and what to do instead.
     pub async fn administer(&self, node: StorageId, action: NodeAction) -> Result<()> {
-        let request = MetaRequest::Administer { node, action };
+        let request = Update::Administer { node, action }.once();
         let what = || format!("administration of storage-{node}");
         self.have_done(&request, Duration::ZERO, &what).await
     }
@@ -189,7 +201,15 @@ impl AdminClient {
         let deadline = Instant::now() + self.deadline;
         match self
             .leader
-            .ask(&MetaRequest::Leases(names), deadline, Duration::ZERO, &what)
+            .ask(
+                &MetaRequest::Leases {
+                    top: self.top,
+                    path: names,
+                },
+                deadline,
+                Duration::ZERO,
+                &what,
+            )
             .await?
         {
             MetaResponse::Leases(leases) => leases.ok_or_else(|| ErrorCode::NotFound.into()),
@@ -200,18 +220,18 @@ impl AdminClient {
     /// Ends a session at once. Its mount loses its locks and leases, and whatever it had not sent.
     pub async fn evict_session(&self, session: SessionId) -> Result<()> {
         let what = || format!("the end of session {session}");
-        self.have_done(&MetaRequest::EvictSession(session), Duration::ZERO, &what)
+        self.have_done(&Update::EvictSession(session).once(), Duration::ZERO, &what)
             .await
     }
 
     /// Pauses copying to members that are out of sync.
     pub async fn pause_resyncs(&self) -> Result<()> {
-        self.set_resyncs_paused(MetaRequest::PauseResyncs(true)).await
+        self.set_resyncs_paused(Update::PauseResyncs(true).once()).await
     }
 
     /// Goes on copying to members that are out of sync.
     pub async fn resume_resyncs(&self) -> Result<()> {
-        self.set_resyncs_paused(MetaRequest::PauseResyncs(false)).await
+        self.set_resyncs_paused(Update::PauseResyncs(false).once()).await
     }
 
     async fn set_resyncs_paused(&self, request: MetaRequest) -> Result<()> {
@@ -221,7 +241,7 @@ impl AdminClient {
 
     /// From now on storage nodes acknowledge no write below `level`.
     pub async fn set_write_floor(&self, level: Level) -> Result<()> {
-        let request = MetaRequest::SetWriteFloor(level);
+        let request = Update::SetWriteFloor(level).once();
         let what = || "the lowest level of writes".to_owned();
         self.have_done(&request, Duration::ZERO, &what).await
     }
@@ -232,7 +252,11 @@ impl AdminClient {
     /// # Errors
     /// Why the group refuses it, and what to do instead.
     pub async fn move_meta(&self, server: MetaId, place: MetaPlace) -> Result<()> {
-        let request = MetaRequest::MoveMeta { server, place };
+        let request = Update::MoveServer {
+            server: server.into(),
+            place,
+        }
+        .once();
         let what = || format!("moving meta-{server}");
         self.have_done(&request, self.deadline, &what).await
     }
@@ -351,99 +375,8 @@ impl AdminClient {
         }
     }
 
-    /// The chunks of a chain on one node, after `after`. The `bool` is true if there are no more.
-    pub async fn list_chunks(
-        &self,
-        node: StorageId,
-        chain: ChainId,
-        after: Option<ChunkId>,
-        limit: u32,
-        depth: impl Into<Depth>,
-    ) -> Result<(Vec<ChunkSummary>, bool)> {
-        let depth = depth.into();
-        self.page(&self.table().await?, node, chain, after, limit, depth).await
-    }
-
-    async fn page(
-        &self,
-        table: &RoutingTable,
-        node: StorageId,
-        chain: ChainId,
-        after: Option<ChunkId>,
-        limit: u32,
-        depth: Depth,
-    ) -> Result<(Vec<ChunkSummary>, bool)> {
-        let request = StorageRequest::ListChunks {
-            chain,
-            after,
-            limit,
-            deep: depth == Depth::Data,
-        };
-        match self.storage(table, node, &request).await? {
-            StorageResponse::Chunks { chunks, end } => Ok((chunks, end)),
-            _ => Err(mismatch("storage node")),
-        }
-    }
-
-    async fn every_chunk(
-        &self,
-        table: &RoutingTable,
-        node: StorageId,
-        chain: ChainId,
-        depth: Depth,
-    ) -> Result<BTreeMap<ChunkId, ChunkSummary>> {
-        // Hashing data takes time, so small pages keep each request within its deadline.
-        let limit = match depth {
-            Depth::Seals => PAGE,
-            Depth::Data => PAGE / 16,
-        };
-        let mut all = BTreeMap::new();
-        let mut after = None;
-        loop {
-            let (chunks, end) = self.page(table, node, chain, after, limit, depth).await?;
-            let last = chunks.last().map(|summary| summary.chunk);
-            all.extend(chunks.into_iter().map(|summary| (summary.chunk, summary)));
-            if end || last.is_none() || last <= after {
-                return Ok(all);
-            }
-            after = last;
-        }
-    }
-
-    /// Compares every chunk of a chain on its serving members.
-    pub async fn verify_chain(&self, chain: ChainId, depth: impl Into<Depth>) -> Result<ChainReport> {
-        let depth = depth.into();
-        let table = self.table().await?;
-        let info = table.chain(chain).cloned().ok_or(Reason::NoChain(chain))?;
-        let (mut tasks, mut nodes) = (tokio::task::JoinSet::new(), HashMap::new());
-        for node in info.serving() {
-            let (admin, table) = (self.clone(), table.clone());
-            let task = tasks.spawn(async move { admin.every_chunk(&table, node, chain, depth).await });
-            nodes.insert(task.id(), node);
-        }
-        let (mut have, mut unreachable) = (BTreeMap::new(), Vec::new());
-        while let Some(done) = tasks.join_next_with_id().await {
-            let (task, outcome) = done.unwrap_or_else(|failed| (failed.id(), Err(Reason::TaskDied(failed).into())));
-            match (nodes.remove(&task), outcome) {
-                (Some(node), Ok(chunks)) => {
-                    have.insert(node, chunks);
-                }
-                (Some(node), Err(error)) => unreachable.push((node, error)),
-                (None, _) => {}
-            }
-        }
-        let (chunks, differing) = compare(&have);
-        Ok(ChainReport {
-            chain: info,
-            compared: have.into_keys().collect(),
-            chunks,
-            differing,
-            unreachable,
-        })
-    }
-
-    /// Resolves a path from the root of the file system, with `/` between its components. Symlinks
-    /// are not followed.
+    /// Resolves a path with `/` between its components, from the root of the file system unless
+    /// [`Self::below`] says otherwise. Symlinks are not followed.
     pub async fn resolve(&self, path: &[u8]) -> Result<Attributes> {
         match self
             .read_at(path, |inode| NamespaceRead::GetAttributes { inode })
@@ -474,7 +407,7 @@ impl AdminClient {
         let deadline = Instant::now() + self.deadline;
         let what = || "walk of a path".to_owned();
         self.in_session(async |session| {
-            let mut read = NamespaceRead::GetAttributes { inode: InodeId::ROOT };
+            let mut read = NamespaceRead::GetAttributes { inode: self.top };
             let mut is_last = false;
             let mut names = path
                 .split(|&byte| byte == b'/')
@@ -531,15 +464,18 @@ impl AdminClient {
     /// Does something in a session of its own.
     async fn in_session<T>(&self, work: impl AsyncFnOnce(SessionId) -> Result<T>) -> Result<T> {
         let what = || "session of a tool".to_owned();
-        let open = MetaRequest::OpenSession {
+        let open = Update::OpenSession {
             label: "admin tool".to_owned(),
-        };
+            token: self.token.clone(),
+        }
+        .once();
         let deadline = Instant::now() + self.deadline;
-        let MetaResponse::SessionOpened { session, .. } =
+        let MetaResponse::SessionOpened { session, notices, .. } =
             self.leader.ask(&open, deadline, Duration::ZERO, &what).await?
         else {
             return Err(mismatch("metadata server"));
         };
+        self.network.hear(&notices);
         let outcome = work(session).await;
         let close = MetaRequest::CloseSession { session };
         let deadline = Instant::now() + self.deadline;
@@ -598,69 +534,6 @@ impl AdminClient {
     }
 }
 
-/// Compares every chunk that any replica has. Returns the number of chunks, and those that differ.
-/// Pure.
-fn compare(have: &BTreeMap<StorageId, BTreeMap<ChunkId, ChunkSummary>>) -> (u64, Vec<ChunkComparison>) {
-    let every: std::collections::BTreeSet<ChunkId> = have.values().flat_map(|chunks| chunks.keys().copied()).collect();
-    let count = every.len() as u64;
-    let differing = every
-        .into_iter()
-        .filter_map(|chunk| {
-            let replicas: Vec<_> = have
-                .iter()
-                .map(|(&node, chunks)| (node, chunks.get(&chunk).cloned()))
-                .collect();
-            let equal = replicas.windows(2).all(|pair| pair[0].1 == pair[1].1)
-                && replicas
-                    .iter()
-                    .all(|(_, summary)| summary.as_ref().is_some_and(|summary| summary.rotten.is_none()));
-            (!equal).then_some(ChunkComparison { chunk, replicas, equal })
-        })
-        .collect();
-    (count, differing)
-}
-
 pub(crate) fn mismatch(who: &'static str) -> Error {
     Reason::Mismatch(who).into()
-}
-
-#[cfg(test)]
-mod tests {
-    use dfs_common::{ChunkVersion, Epoch};
-
-    use super::*;
-
-    #[test]
-    fn missing_different_and_rotten_chunks_are_found() {
-        let summary = |index: u32, counter| ChunkSummary {
-            chunk: ChunkId::new(DataId::numbered(1), ChunkIndex(index)),
-            version: ChunkVersion {
-                epoch: Epoch(1),
-                counter,
-            },
-            blocks: 1,
-            data_size_bytes: 1,
-            digest: [0; 16],
-            rotten: None,
-        };
-        let by_chunk = |list: Vec<ChunkSummary>| list.into_iter().map(|s| (s.chunk, s)).collect::<BTreeMap<_, _>>();
-        let mut rotten = summary(3, 1);
-        rotten.rotten = Some(dfs_common::BlockIndex(0));
-        let have = BTreeMap::from([
-            (
-                StorageId(1),
-                by_chunk(vec![summary(0, 1), summary(1, 1), summary(3, 1)]),
-            ),
-            (
-                StorageId(2),
-                by_chunk(vec![summary(0, 1), summary(1, 2), summary(2, 1), rotten]),
-            ),
-        ]);
-        let (count, differing) = compare(&have);
-        assert_eq!(count, 4);
-        assert_eq!(
-            differing.iter().map(|d| d.chunk.index.0).collect::<Vec<_>>(),
-            vec![1, 2, 3]
-        );
-    }
 }

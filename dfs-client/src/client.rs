@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
-use dfs_common::{InodeId, Result};
+use dfs_common::{ClusterId, InodeId, Result};
 use dfs_tasks::{Started, trace};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -51,6 +51,8 @@ struct Shared {
     leader: Arc<Leader>,
     network: ClientNetwork,
     syncs_names: bool,
+    /// For [`dfs_common::policy::MOUNT_ATTRIBUTE`].
+    identity: (ClusterId, Option<String>),
     stop: DropGuard,
     stopped: CancellationToken,
 }

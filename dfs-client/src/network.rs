@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::wire::Lane;
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Error, ErrorCode, MetaId, Reason, Result, Role, StorageId};
 use dfs_net::{BootInstant, BoxFuture, Endpoint, GroupLeader};
@@ -123,10 +123,11 @@ impl ClientNetwork {
         })
     }
 
-    /// Closes the connections to servers with these certificates, and makes no new ones.
-    pub(crate) fn refuse(&self, revoked: &dfs_common::wire::members::Revoked) {
+    /// Takes note of revoked certificates, and of key servers that have moved.
+    pub(crate) fn hear(&self, notices: &Notices) {
         if let Link::Quic(endpoint) = &self.link {
-            endpoint.refuse(revoked);
+            endpoint.refuse(&notices.revoked);
+            endpoint.hear_key_servers(&notices.key_servers);
         }
     }
 

@@ -24,6 +24,9 @@ pub const FIRST_USER: u64 = 1_000;
 /// Longest name of a user or a role.
 pub const PRINCIPAL_NAME_MAX_BYTES: usize = 32;
 
+/// Longest name that is an e-mail address.
+pub const ADDRESS_MAX_BYTES: usize = 100;
+
 /// Entries of one access list.
 pub const ACCESS_LIST_MAX: usize = 64;
 
@@ -63,6 +66,7 @@ impl From<UserId> for NodeName {
 }
 
 /// Name of a user or a role: lower-case letters, digits, `-`, `_` and `.`, beginning with a letter.
+/// Or an e-mail address, which may also have `+` and begin with a digit, and is kept in lower case.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct PrincipalName(String);
@@ -83,7 +87,16 @@ impl FromStr for PrincipalName {
         if starts && text.len() <= PRINCIPAL_NAME_MAX_BYTES && text.bytes().all(fits) {
             return Ok(Self(text.to_owned()));
         }
-        Err(Invalid::Name(text).into())
+        let address = text.to_ascii_lowercase();
+        let is_part = |part: &str| {
+            part.starts_with(|c: char| c.is_ascii_alphanumeric()) && part.bytes().all(|byte| fits(byte) || byte == b'+')
+        };
+        match address.split_once('@') {
+            Some((local, domain)) if is_part(local) && is_part(domain) && text.len() <= ADDRESS_MAX_BYTES => {
+                Ok(Self(address))
+            }
+            _ => Err(Invalid::Name(text).into()),
+        }
     }
 }
 
@@ -166,16 +179,26 @@ impl FromStr for Permissions {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        match text {
+        let text = text.trim().to_ascii_lowercase();
+        match text.as_str() {
             "none" => return Ok(Self::NONE),
             "all" => return Ok(Self::ALL),
+            "ro" => return Ok(Self::READ),
+            "rw" => return Ok(Self::READ.union(Self::WRITE)),
             _ => {}
         }
-        text.split(',').try_fold(Self::NONE, |all, name| {
-            let found = Self::NAMED.iter().find(|(_, known)| *known == name);
-            let found = found.ok_or(Invalid::Permission(name))?;
-            Ok(all.union(found.0))
-        })
+        let names = text
+            .split([',', '+', ' '])
+            .filter(|name| !name.is_empty() || text.is_empty());
+        let all = names
+            .map(|name| {
+                let found = Self::NAMED.iter().find(|(_, known)| *known == name);
+                found
+                    .map(|(permission, _)| *permission)
+                    .ok_or(Invalid::Permission(name))
+            })
+            .collect::<Result<Vec<_>, _>>()?;
+        Ok(all.into_iter().reduce(Self::union).ok_or(Invalid::Permission(&text))?)
     }
 }
 
@@ -264,10 +287,11 @@ impl FromStr for Subject {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        match text.split_once(':') {
-            None if text == "everyone" => Ok(Self::Everyone),
-            Some(("user", name)) => Ok(Self::User(name.parse()?)),
-            Some(("role", name)) => Ok(Self::Role(name.parse()?)),
+        let (kind, name) = text.split_once(':').unwrap_or((text, ""));
+        match kind.to_ascii_lowercase().as_str() {
+            "everyone" if kind == text => Ok(Self::Everyone),
+            "user" if kind != text => Ok(Self::User(name.parse()?)),
+            "role" if kind != text => Ok(Self::Role(name.parse()?)),
             _ => Err(Invalid::Subject(text).into()),
         }
     }
@@ -348,7 +372,7 @@ impl FromStr for AccessList {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let mut list = Self::default();
-        for entry in text.split_whitespace() {
+        for entry in text.replace(", ", ",").split_whitespace() {
             let usual = || {
                 USUAL_ROLES
                     .iter()
@@ -461,7 +485,7 @@ impl AccessKey {
 #[derive(Debug, thiserror::Error)]
 enum Invalid<'a> {
     #[error(
-        "{0:?} is not a name for a user, role or group: use up to {PRINCIPAL_NAME_MAX_BYTES} lower-case letters, digits and -_., beginning with a letter"
+        "{0:?} is not a name for a user, role or group: use up to {PRINCIPAL_NAME_MAX_BYTES} lower-case letters, digits and -_., beginning with a letter, or an e-mail address of up to {ADDRESS_MAX_BYTES} characters"
     )]
     Name(&'a str),
     #[error("permission {0:?} is none of read, write, delete, share; or say none or all")]

@@ -77,7 +77,7 @@ pub struct NodeSection {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<SocketAddr>,
     /// Storage only: bytes that the node may use. Default: the size of the whole file system.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "size", skip_serializing_if = "Option::is_none")]
     pub capacity_bytes: Option<u64>,
     /// Storage only: the most that a scrub reads per second. By default a round takes about two
     /// weeks.
@@ -94,6 +94,22 @@ pub struct NodeSection {
     /// Key servers only: what protects the master key. Default: files in `credentials/wrapping`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wrapper: Option<WrapperConfig>,
+}
+
+/// A number of bytes, or a text such as `"4 TiB"`.
+fn size<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "a number of bytes, or a size such as \"4 TiB\"")]
+    enum Size {
+        Bytes(u64),
+        Text(String),
+    }
+    match Size::deserialize(from)? {
+        Size::Bytes(bytes) => Ok(Some(bytes)),
+        Size::Text(text) => crate::quantity::read_size(&text)
+            .map(Some)
+            .ok_or_else(|| serde::de::Error::custom(format_args!("{text:?} is not a size such as \"4 TiB\""))),
+    }
 }
 
 /// A device or service that wraps a key server's master key.

@@ -60,6 +60,12 @@ codes! {
     KeyServiceSoft = "KEY_SERVICE_SOFT",
     NoCustodians = "NO_CUSTODIANS",
     CertExpires = "CERT_EXPIRES",
+    KeysLost = "KEYS_LOST",
+    KeyBackupStale = "KEY_BACKUP_STALE",
+    NoKeyBackup = "NO_KEY_BACKUP",
+    NodeLockedOut = "NODE_LOCKED_OUT",
+    NotReported = "NOT_REPORTED",
+    AuditShort = "AUDIT_SHORT",
 }
 
 impl fmt::Display for HealthCode {

@@ -28,6 +28,7 @@ pub mod name;
 pub mod planted;
 pub mod policy;
 pub mod principal;
+pub mod quantity;
 pub mod time;
 pub mod token;
 pub mod trace;

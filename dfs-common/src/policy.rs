@@ -21,6 +21,10 @@ pub const ATTRIBUTE_PREFIX: &str = "user.dfs.";
 /// the mount durable. It is never listed.
 pub const SYNC_ATTRIBUTE: &str = "user.dfs.sync";
 
+/// Reading it gives the cluster, the inode's number and the mount's token, if it has one, separated
+/// by spaces. The kernel checks no permission for this namespace, and the mount asks no server.
+pub const MOUNT_ATTRIBUTE: &str = "system.dfs.mount";
+
 /// How to resolve a conflict between two concurrent versions of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -45,7 +49,7 @@ impl FromStr for ConflictPolicy {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        match text {
+        match text.to_ascii_lowercase().as_str() {
             "lww" => Ok(Self::LastWriteWins),
             "keep-both" => Ok(Self::KeepBoth),
             "app" => Ok(Self::Application),
@@ -113,7 +117,7 @@ impl FromStr for Profile {
     fn from_str(text: &str) -> Result<Self, Error> {
         Self::EVERY
             .into_iter()
-            .find(|profile| profile.name() == text)
+            .find(|profile| profile.name().eq_ignore_ascii_case(text))
             .ok_or_else(|| Refusal::Profile(text).into())
     }
 }

@@ -63,13 +63,30 @@ impl Timestamp {
 /// Units of time and their seconds, the longest first.
 const UNITS: [(char, u32); 4] = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
 
-/// Reads a time such as `30m`, `12h` or `7d`.
+/// Reads a duration of whole seconds; see [`read_duration`](crate::quantity::read_duration).
 #[must_use]
 pub fn read_seconds(text: &str) -> Option<u32> {
-    UNITS.iter().find_map(|&(unit, seconds)| {
-        let count: u32 = text.strip_suffix(unit)?.parse().ok()?;
-        count.checked_mul(seconds)
-    })
+    let duration = crate::quantity::read_duration(text).filter(|it| it.subsec_nanos() == 0)?;
+    duration.as_secs().try_into().ok()
+}
+
+/// A duration for people: `1 h 30 min`, `7 days`.
+#[must_use]
+pub fn readable_seconds(seconds: u32) -> String {
+    let days = if seconds / 86_400 == 1 { "day" } else { "days" };
+    let parts = [
+        (seconds / 86_400, days),
+        (seconds / 3_600 % 24, "h"),
+        (seconds / 60 % 60, "min"),
+        (seconds % 60, "s"),
+    ];
+    let parts = parts
+        .iter()
+        .filter(|(count, unit)| *count > 0 || (seconds, *unit) == (0, "s"));
+    parts
+        .map(|(count, unit)| format!("{count} {unit}"))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// The reverse of [`read_seconds`], in the longest unit that fits.

@@ -36,7 +36,7 @@ impl FromStr for TrashTime {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        if text == "off" {
+        if text.eq_ignore_ascii_case("off") {
             return Ok(Self::default());
         }
         let seconds = read_seconds(text).ok_or_else(|| {

@@ -16,12 +16,12 @@ use std::path::Path;
 
 use dfs_common::codec;
 use dfs_common::wire::audit::{AuditAnswer, AuditRequest};
-use dfs_common::wire::health::HealthRequest;
+
 use dfs_common::wire::keys::KeyRequest;
-use dfs_common::wire::members::{Confidential, GuestRequest, MemberKey, MemberRequest};
+use dfs_common::wire::members::{Confidential, GuestRequest, MemberKey};
 use dfs_common::wire::meta::{
-    ChangeRequest, DamageCount, Heartbeat, KeepAlive, MetaRequest, MetaResponse, NodeAction, Pace, Panics, Signs,
-    Unheard,
+    ChangeRequest, DamageCount, Heartbeat, KeepAlive, MetaRequest, MetaResponse, NodeAction, Once, Pace, Panics, Signs,
+    Unheard, Update, UpdateId,
 };
 use dfs_common::wire::namespace::{
     Caller, NamespaceOp, NamespaceRead, NewData, NewKey, NewMode, WrappedKey, WriteCommit,
@@ -290,13 +290,13 @@ fn messages_encode_to_their_golden_bytes() {
     );
     golden.message(
         "meta-move",
-        &MetaRequest::MoveMeta {
-            server: MetaId(2),
+        &MetaRequest::Update(once(Update::MoveServer {
+            server: MetaId(2).into(),
             place: MetaPlace {
                 address: "10.0.0.9:7100".parse().unwrap(),
                 issue: CertificateIssue(1),
             },
-        },
+        })),
     );
     golden.message(
         "meta-heartbeat",
@@ -360,7 +360,7 @@ fn messages_encode_to_their_golden_bytes() {
     }
     golden.message("last-cuts", &cuts);
     let (code, seconds) = (HealthCode::RemovedFilesOpen, 60);
-    golden.message("meta-mute", &MetaRequest::Health(HealthRequest::Mute { code, seconds }));
+    golden.message("meta-mute", &MetaRequest::Update(once(Update::Mute { code, seconds })));
     golden.message(
         "namespace-lock",
         &NamespaceOp::Lock {
@@ -378,10 +378,10 @@ fn messages_encode_to_their_golden_bytes() {
     golden.message("meta-not-leader", &MetaResponse::NotLeader { leader: None });
     golden.message(
         "meta-trust",
-        &MetaRequest::Administer {
+        &MetaRequest::Update(once(Update::Administer {
             node: StorageId(2),
             action: NodeAction::Trust,
-        },
+        })),
     );
     golden.message(
         "meta-reopen-store",
@@ -406,8 +406,11 @@ fn messages_encode_to_their_golden_bytes() {
     );
     let (secret, key) = (Confidential("ab".into()), MemberKey([5; 32]));
     golden.message("guest.join", &GuestRequest::Join { secret, key });
-    golden.message("keys.renew", &KeyRequest::Member(MemberRequest::Renew(key)));
-    golden.message("keys.rotate", &KeyRequest::Rotate(dfs_common::VolumeId(3)));
+    golden.message("keys.renew", &KeyRequest::Renew(key));
+    golden.message(
+        "keys.rotate",
+        &KeyRequest::Update(once(dfs_common::wire::keys::KeyUpdate::Rotate(dfs_common::VolumeId(3)))),
+    );
 
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden.txt");
     let text = golden
@@ -422,4 +425,11 @@ fn messages_encode_to_their_golden_bytes() {
         assert_eq!(made, recorded, "the wire changed: see the head of this file");
     }
     assert_eq!(text.lines().count(), recorded.lines().count());
+}
+
+const fn once<T>(what: T) -> Once<T> {
+    Once {
+        id: UpdateId([9; 16]),
+        what,
+    }
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use dfs_common::wire::keys::LogMark;
 use dfs_common::wire::meta::{DiskRoom, Panics};
 use dfs_common::{CertificateIssue, MetaId};
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,8 @@ pub struct ConsensusStatus {
     pub leadership: Leadership,
     pub last_log_index: Option<u64>,
     pub last_applied_index: Option<u64>,
+    pub last_entry: LogMark,
+    pub last_applied: LogMark,
     pub snapshot_index: Option<u64>,
     pub purged_index: Option<u64>,
     /// At the leader: the last log index known to be on each server's disk.

@@ -74,6 +74,10 @@ pub(super) enum Refusal {
     JustStarted(MetaId),
     #[error("meta-{0} leads and a quorum follows it")]
     Leads(MetaId),
+    #[error(
+        "the leader lacks changes that this server has applied, so others were restored from older copies; stop all, and empty the data directories of those whose history is to be given up"
+    )]
+    Diverged,
     #[error("this server has resigned as leader and sends nothing for a while")]
     Resigned,
     #[error("this server's log disk has not answered for {} ms", .0.as_millis())]
@@ -89,7 +93,9 @@ pub(super) enum Refusal {
 impl Reason for Refusal {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::NoHistory(_) | Self::JustStarted(_) | Self::Leads(_) | Self::Resigned => ErrorCode::Unreachable,
+            Self::NoHistory(_) | Self::JustStarted(_) | Self::Leads(_) | Self::Resigned | Self::Diverged => {
+                ErrorCode::Unreachable
+            }
             Self::Stalled(_) => ErrorCode::Overloaded,
             Self::NotDurable(_) => ErrorCode::Poisoned,
             Self::NoRoom(_) => ErrorCode::NoSpace,

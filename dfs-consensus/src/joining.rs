@@ -18,6 +18,11 @@
 //! of the third server: if that leader has since restarted without the entry, it had counted the
 //! third server's acknowledgement.
 //!
+//! A server that was put back to an earlier copy of its directory has forgotten too, and cannot see
+//! that by itself. So the same rule holds for every candidate whose log ends before an entry that
+//! a witness outside the group knows to be committed. The metadata group is that witness for the
+//! key servers.
+//!
 //! The limits: a joining server cannot help to elect a leader while one of the two others is down,
 //! so a new cluster begins when all its servers are up. If two of three servers lose their disks,
 //! entries that only those two had acknowledged are lost, and the third server's history continues.
@@ -29,6 +34,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use dfs_common::wire::keys::LogMark;
 use dfs_common::{MetaId, codec};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -46,11 +52,19 @@ const CAUGHT_UP_FOR: Duration = Duration::from_millis(300);
 pub(super) struct Joining {
     mark: PathBuf,
     active: AtomicBool,
+    committed: Arc<Mutex<LogMark>>,
     first_seen: Mutex<Option<((u64, u64), Instant)>>,
 }
 
 pub(super) fn mark_path(directory: &Path) -> PathBuf {
     directory.join("joining")
+}
+
+pub(super) fn mark_of(entry: Option<LogId>) -> LogMark {
+    entry.map_or_else(LogMark::default, |id| LogMark {
+        term: id.leader_id.term,
+        index: id.index,
+    })
 }
 
 /// Writes the mark, durably.
@@ -76,11 +90,12 @@ async fn where_its_log_ends(transport: &dyn Transport, member: MetaId) -> Option
 }
 
 impl Joining {
-    pub(super) fn open(directory: &Path) -> Self {
+    pub(super) fn open(directory: &Path, committed: Arc<Mutex<LogMark>>) -> Self {
         let mark = mark_path(directory);
         Self {
             active: AtomicBool::new(mark.exists()),
             mark,
+            committed,
             first_seen: Mutex::new(None),
         }
     }
@@ -98,7 +113,7 @@ impl Joining {
         (me, members): (MetaId, &BTreeSet<MetaId>),
         transport: &Arc<dyn Transport>,
     ) -> bool {
-        if !self.is_active() {
+        if !self.is_active() && mark_of(last) >= *self.committed.lock() {
             return true;
         }
         let mut asked = JoinSet::new();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use dfs_common::wire::keys::LogMark;
 use dfs_common::{ClusterId, MetaId};
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::Mutex;
@@ -38,6 +39,8 @@ pub struct RaftOptions {
     pub clocks: Arc<Mutex<Clocks>>,
     /// The service's part of what this server reports about itself.
     pub service_report: Arc<Mutex<ServiceReport>>,
+    /// An entry that somebody outside the group knows to be committed; see `joining`.
+    pub committed: Arc<Mutex<LogMark>>,
     /// Size of a log segment.
     pub segment_size_bytes: u64,
     /// Entries between two snapshots, at most. Most snapshots are made earlier, by size.
@@ -75,6 +78,7 @@ impl RaftOptions {
             room,
             clocks: Arc::default(),
             service_report: Arc::default(),
+            committed: Arc::default(),
             segment_size_bytes: 16 << 20,
             snapshot_every: 1_000_000,
             keep_behind_snapshot: 10_000,

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::machine::LAST_APPLY;
@@ -29,7 +30,7 @@ use super::elections::Elections;
 use super::engine::{Consensus, ConsensusStatus, Leadership, SelfReport, ServiceReport};
 use super::error::{ConsensusError, Refusal};
 use super::hearing::Hearing;
-use super::joining::Joining;
+use super::joining::{Joining, mark_of};
 use super::leadership::{beat, end_joining, watch_leadership};
 use super::listening::{Listening, SelfReports};
 use super::log::{Log, LogStore};
@@ -62,6 +63,8 @@ pub struct RaftConsensus {
     leadership: watch::Receiver<Leadership>,
     proposals: mpsc::Sender<Proposal>,
     barriers: mpsc::Sender<BarrierReply>,
+    /// That is logged already.
+    has_diverged: AtomicBool,
     stop: CancellationToken,
 }
 
@@ -126,6 +129,7 @@ impl RaftConsensus {
                 leadership,
                 proposals,
                 barriers,
+                has_diverged: AtomicBool::new(false),
                 stop: CancellationToken::new(),
             });
             this.spawn(watch_leadership(
@@ -230,9 +234,31 @@ impl RaftConsensus {
         }
     }
 
+    /// Refuses a leader that would replace what this server has applied. Raft rules that out, but
+    /// restored disks do not, and the engine would panic.
+    fn check_history(&self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Refusal> {
+        let Some(applied) = self.raft.data_metrics().borrow().last_applied else {
+            return Ok(());
+        };
+        let sent = request
+            .prev_log_id
+            .iter()
+            .chain(request.entries.iter().map(|entry| &entry.log_id));
+        let mut old = sent.take_while(|id| id.index <= applied.index);
+        let is_current = leader_id(&request.vote).0 >= self.leadership.borrow().term;
+        if !is_current || !old.any(|id| *id > applied || self.log.log_id(id.index).is_some_and(|own| own != *id)) {
+            return Ok(());
+        }
+        if !self.has_diverged.swap(true, Ordering::Relaxed) {
+            tracing::error!("{}", Refusal::Diverged);
+        }
+        Err(Refusal::Diverged)
+    }
+
     async fn handle_append(&self, request: AppendEntriesRequest<TypeConfig>) -> dfs_common::Result<Vec<u8>> {
         let (vote, committed) = (request.vote, request.leader_commit.map(|id| id.index));
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        self.check_history(&request)?;
         let answer = self.raft.append_entries(request).await;
         if matches!(&answer, Ok(answer) if !matches!(answer, AppendEntriesResponse::HigherVote(_))) {
             let (term, leader) = leader_id(&vote);
@@ -413,6 +439,8 @@ impl Consensus for RaftConsensus {
             leadership: *self.leadership.borrow(),
             last_log_index: metrics.last_log_index,
             last_applied_index: metrics.last_applied.map(|id| id.index),
+            last_entry: mark_of(self.log.state().1),
+            last_applied: mark_of(metrics.last_applied),
             snapshot_index: metrics.snapshot.map(|id| id.index),
             purged_index: metrics.purged.map(|id| id.index),
             matched: metrics

@@ -51,7 +51,12 @@ pub(super) fn recover(options: &RaftOptions, machine: Arc<dyn StateMachine>) -> 
     let covered = snapshots.covered();
     options.room.note_logged(log.bytes_since(*covered.borrow()));
     match MachineStore::open(machine, snapshots, &log) {
-        Ok(machine) => Ok((log, covered, machine, Joining::open(&options.directory))),
+        Ok(machine) => Ok((
+            log,
+            covered,
+            machine,
+            Joining::open(&options.directory, Arc::clone(&options.committed)),
+        )),
         Err(error) => {
             log.close();
             Err(error)

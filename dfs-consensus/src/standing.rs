@@ -119,7 +119,7 @@ impl Standing {
             // the candidacy.
             if !self.has_history().await {
                 tracing::info!(
-                    "this server has no history yet: it waits for a leader or, in a new cluster, until all servers of its group are up"
+                    "this server may lack history: it waits for a leader, or until all servers of its group are up"
                 );
                 continue;
             }

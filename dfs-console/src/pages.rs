@@ -94,6 +94,10 @@ pub(crate) const PAGES: &[Page] = &[
             ("Name", "name", Text), ("State", "state", State), ("Address", "address", Text),
             ("Log index", "log_index", Text), ("Used", "used_bytes", ShareOf("total_bytes")),
         ]),
+        table("Key servers", "status", "/keys", &[
+            ("Name", "name", Text), ("State", "state", State), ("Address", "address", Text),
+            ("Log index", "log_index", Text), ("Wrapper", "wrapper", Text),
+        ]),
         Section {
             of_rows: &[
                 ("Begin maintenance", "node maintenance {name}"), ("End maintenance", "node maintenance {name} --end"),

@@ -97,28 +97,43 @@ impl CertificateAuthority {
 
     /// Reads `ca.pem` and `ca.key`.
     pub fn load(directory: &Path) -> Result<Self> {
-        let certificate_pem = text(&directory.join("ca.pem"))?;
-        let key_path = directory.join("ca.key");
-        let key = KeyPair::from_pem(&text(&key_path)?).map_err(|error| CryptoError::BadFile {
-            path: key_path,
+        let certificate = file::read_secret(&directory.join("ca.pem"))?;
+        Self::parse(&certificate, &file::read_secret(&directory.join("ca.key"))?, directory)
+    }
+
+    /// Errors name the files in `directory`.
+    pub fn parse(certificate_pem: &str, key_pem: &str, directory: &Path) -> Result<Self> {
+        let key = KeyPair::from_pem(key_pem).map_err(|error| CryptoError::BadFile {
+            path: directory.join("ca.key"),
             reason: error.into(),
         })?;
-        let certificate = first_certificate(&certificate_pem, &directory.join("ca.pem"))?;
+        let certificate = first_certificate(certificate_pem, &directory.join("ca.pem"))?;
         let (cluster, _) = split_uri(&uri_of(&certificate)?)?;
         Ok(Self {
             cluster,
-            certificate_pem: certificate_pem.to_string(),
+            certificate_pem: certificate_pem.to_owned(),
             key,
         })
     }
 
+    /// Its private key in PEM, for a backup.
+    #[must_use]
+    pub fn expose_key(&self) -> Zeroizing<String> {
+        Zeroizing::new(self.key.serialize_pem())
+    }
+
+    /// What seals the small secrets that key servers share, such as a provider's password.
+    pub fn sealer(&self) -> Result<crate::RecordSealer> {
+        crate::RecordSealer::new(
+            dfs_common::config::CipherLibrary::default(),
+            &self.derive("dfs 2026-12 secrets of key servers"),
+        )
+    }
+
     /// Writes `ca.pem` and `ca.key` (both readable only by the owner) into an existing directory.
     pub fn save(&self, directory: &Path) -> Result<()> {
-        file::replace(&directory.join("ca.pem"), self.certificate_pem.as_bytes())?;
-        file::replace(
-            &directory.join("ca.key"),
-            Zeroizing::new(self.key.serialize_pem()).as_bytes(),
-        )
+        file::save_secret(&directory.join("ca.pem"), self.certificate_pem.as_bytes())?;
+        file::save_secret(&directory.join("ca.key"), self.expose_key().as_bytes())
     }
 
     #[must_use]
@@ -227,7 +242,7 @@ impl Credentials {
     /// Reads `ca.pem`, `cert.pem` and `key.pem`.
     pub fn load(directory: &Path) -> Result<Self> {
         let certificate_path = directory.join("cert.pem");
-        let certificate_pem = text(&certificate_path)?;
+        let certificate_pem = file::read_secret(&certificate_path)?;
         let identity = identity_of(&first_certificate(&certificate_pem, &certificate_path)?).map_err(|error| {
             CryptoError::BadFile {
                 path: certificate_path,
@@ -236,9 +251,9 @@ impl Credentials {
         })?;
         Ok(Self {
             identity,
-            ca_pem: text(&directory.join("ca.pem"))?.to_string(),
+            ca_pem: file::read_secret(&directory.join("ca.pem"))?.to_string(),
             certificate_pem: certificate_pem.to_string(),
-            key_pem: text(&directory.join("key.pem"))?,
+            key_pem: file::read_secret(&directory.join("key.pem"))?,
         })
     }
 
@@ -283,10 +298,10 @@ impl Credentials {
     /// Replaces `cert.pem`, unless the directory has got another key in the meantime.
     pub fn save_certificate(&self, directory: &Path) -> Result<()> {
         let _lock = file::lock(directory)?;
-        if text(&directory.join("key.pem"))? != self.key_pem {
+        if file::read_secret(&directory.join("key.pem"))? != self.key_pem {
             return Ok(());
         }
-        file::replace(&directory.join("cert.pem"), self.certificate_pem.as_bytes())
+        file::save_secret(&directory.join("cert.pem"), self.certificate_pem.as_bytes())
     }
 
     pub fn member_key(&self) -> Result<MemberKey> {
@@ -305,9 +320,9 @@ impl Credentials {
             source,
         })?;
         let _lock = file::lock(directory)?;
-        file::replace(&directory.join("ca.pem"), self.ca_pem.as_bytes())?;
-        file::replace(&directory.join("cert.pem"), self.certificate_pem.as_bytes())?;
-        file::replace(&directory.join("key.pem"), self.key_pem.as_bytes())
+        file::save_secret(&directory.join("ca.pem"), self.ca_pem.as_bytes())?;
+        file::save_secret(&directory.join("cert.pem"), self.certificate_pem.as_bytes())?;
+        file::save_secret(&directory.join("key.pem"), self.key_pem.as_bytes())
     }
 
     #[must_use]
@@ -345,7 +360,7 @@ impl Credentials {
 
 /// Reads a certificate in PEM. Returns it in DER.
 pub fn read_certificate(path: &Path) -> Result<CertificateDer<'static>> {
-    first_certificate(&text(path)?, path)
+    first_certificate(&file::read_secret(path)?, path)
 }
 
 /// The identity in a certificate that TLS has already verified.
@@ -426,15 +441,6 @@ fn validity(params: &mut CertificateParams, term: Term) {
         rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(u64::try_from(time.to_parts().0).unwrap_or(0))
     };
     (params.not_before, params.not_after) = (date(term.from), date(term.until));
-}
-
-fn text(path: &Path) -> Result<Zeroizing<String>> {
-    let bytes = file::read(path)?;
-    let text = std::str::from_utf8(&bytes).map_err(|error| CryptoError::BadFile {
-        path: path.to_path_buf(),
-        reason: Cause::described("not PEM", error),
-    })?;
-    Ok(Zeroizing::new(text.to_owned()))
 }
 
 fn first_certificate(pem: &str, path: &Path) -> Result<CertificateDer<'static>> {

@@ -33,8 +33,8 @@ impl std::fmt::Debug for Share {
 
 impl Share {
     pub fn load(path: &Path) -> Result<Self> {
-        let text = file::read(path)?;
-        Self::parse(&text).ok_or_else(|| CryptoError::BadFile {
+        let text = file::read_secret(path)?;
+        Self::parse(text.as_bytes()).ok_or_else(|| CryptoError::BadFile {
             path: path.to_path_buf(),
             reason: "not a custodian's share".into(),
         })
@@ -59,7 +59,7 @@ impl Share {
         let (start, rest) = text.split_at_mut(head.len());
         start.copy_from_slice(head.as_bytes());
         hex::encode_to_slice(&self.value[..], &mut rest[..2 * KEY_SIZE_BYTES]).map_err(|_| CryptoError::Seal)?;
-        file::replace(path, &text)
+        file::save_secret(path, &text)
     }
 }
 

@@ -49,14 +49,14 @@ impl Recipient {
         self.public
     }
 
-    pub(crate) fn open(&self, aad: &[u8], envelope: &Envelope) -> Result<Zeroizing<Vec<u8>>> {
+    pub fn open(&self, aad: &[u8], envelope: &Envelope) -> Result<Zeroizing<Vec<u8>>> {
         let encapsulated = EncapsulatedSecret(envelope.encapsulated.clone());
         let plain = SUITE.open(&encapsulated, INFO, aad, &envelope.ciphertext, &self.secret);
         plain.map(Zeroizing::new).map_err(|_| CryptoError::EnvelopeDoesNotOpen)
     }
 }
 
-pub(crate) fn seal(to: PublicKey, aad: &[u8], plain: &[u8]) -> Result<Envelope> {
+pub fn seal(to: PublicKey, aad: &[u8], plain: &[u8]) -> Result<Envelope> {
     let sealed = SUITE.seal(INFO, aad, plain, &HpkePublicKey(to.0.to_vec()));
     let (encapsulated, ciphertext) = sealed.map_err(|_| CryptoError::BadPublicKey)?;
     Ok(Envelope {

@@ -10,10 +10,11 @@ use zeroize::Zeroizing;
 use crate::aead::{Aead, KEY_SIZE_BYTES, NONCE_SIZE_BYTES, TAG_SIZE_BYTES};
 use crate::envelope::{self, Recipient};
 use crate::error::{CryptoError, Result, random};
-use crate::key::{Kek, MasterKey, VolumeKey};
+use crate::key::{Kek, MasterKey, RootKey, VolumeKey};
 
 const FINGERPRINT_CONTEXT: &str = "dfs 2026-12 master key fingerprint";
 const MASTER_AAD: &[u8] = b"master key";
+const ROOT_AAD: &[u8] = b"root key";
 
 type Secret = [u8; KEY_SIZE_BYTES];
 
@@ -57,6 +58,17 @@ impl MasterKey {
 
     pub fn open(&self, volume: VolumeId, sealed: &[u8]) -> Result<VolumeKey> {
         open(self.bytes(), &volume.0.to_le_bytes(), sealed).map(|key| VolumeKey::from_bytes(*key))
+    }
+}
+
+impl RootKey {
+    pub fn seal_to(&self, to: PublicKey) -> Result<Envelope> {
+        envelope::seal(to, ROOT_AAD, self.bytes())
+    }
+
+    pub fn receive(recipient: &Recipient, envelope: &Envelope) -> Result<Self> {
+        let key = recipient.open(ROOT_AAD, envelope)?[..].try_into();
+        key.map(Self::from_bytes).map_err(|_| CryptoError::EnvelopeDoesNotOpen)
     }
 }
 

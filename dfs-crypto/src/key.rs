@@ -197,7 +197,7 @@ impl MetaKey {
 }
 
 fn load_hex(path: &Path) -> Result<[u8; KEY_SIZE_BYTES]> {
-    let text = file::read(path)?;
+    let text = file::read_secret(path)?;
     let mut key = [0; KEY_SIZE_BYTES];
     hex::decode_to_slice(text.trim_ascii(), &mut key).map_err(|_| CryptoError::BadFile {
         path: path.to_path_buf(),
@@ -211,7 +211,7 @@ fn save_hex(path: &Path, key: &[u8; KEY_SIZE_BYTES]) -> Result<()> {
     let mut text = Zeroizing::new([b'\n'; 2 * KEY_SIZE_BYTES + 1]);
     let encoded = hex::encode_to_slice(key, &mut text[..2 * KEY_SIZE_BYTES]);
     debug_assert!(encoded.is_ok(), "a byte has two digits");
-    file::replace(path, &text[..])
+    file::save_secret(path, &text[..])
 }
 
 #[cfg(test)]

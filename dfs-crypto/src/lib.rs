@@ -9,7 +9,7 @@ mod aead;
 pub mod block;
 pub mod certificate;
 pub mod custodians;
-mod envelope;
+pub mod envelope;
 pub mod error;
 pub mod file;
 mod hierarchy;

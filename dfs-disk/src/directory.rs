@@ -65,7 +65,7 @@ impl LockedDirectory {
             cluster,
             node,
         };
-        match fs::read(path.join(NODE_FILE)) {
+        match read_small(&path.join(NODE_FILE)) {
             Ok(bytes) => {
                 let found = check(&bytes, cluster, node)?;
                 format.ensure(found, &directory).map_err(Unusable::Format)?;
@@ -108,7 +108,7 @@ impl Upgradable for LockedDirectory {
 /// Checks that a program of this format can open the directory, and changes nothing. Whatever else
 /// is wrong with it, [`LockedDirectory::open`] reports.
 pub fn check_format(format: Format<'_>, path: &Path) -> Result<(), FormatError> {
-    let bytes = fs::read(path.join(NODE_FILE)).unwrap_or_default();
+    let bytes = read_small(&path.join(NODE_FILE)).unwrap_or_default();
     serde_json::from_slice(&bytes).map_or(Ok(()), |found: NodeFile| format.accepts(found.mark))
 }
 
@@ -124,7 +124,7 @@ fn lock(file: &Path) -> Result<File, Unusable> {
         Ok(()) => {}
         Err(Errno::WOULDBLOCK) => {
             let mut pid = String::new();
-            let _ = lock.read_to_string(&mut pid);
+            let _ = lock.take(32).read_to_string(&mut pid);
             let pid = pid.trim();
             let pid = if pid.is_empty() { "unknown" } else { pid }.to_owned();
             return Err(Unusable::InUse { pid });
@@ -148,11 +148,27 @@ fn check(bytes: &[u8], cluster: ClusterId, node: NodeName) -> Result<FormatMark,
     Ok(found.mark)
 }
 
+/// Reads a file that [`replace_json`] has written. One of more than 4 MiB counts as damaged.
+pub fn read_small(file: &Path) -> io::Result<Vec<u8>> {
+    const MAX_BYTES: u64 = 4 << 20;
+    let mut bytes = Vec::new();
+    File::open(file)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_BYTES {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "it is larger than 4 MiB"));
+    }
+    Ok(bytes)
+}
+
 /// Writes and syncs a new file, renames it over the old one, and syncs the directory. A crash
-/// leaves either the old content or the new one.
+/// leaves either the old content or the new one. The mode stays, and so does the owner, since only
+/// the owner of a data directory may use it.
 pub fn replace_json(file: &Path, content: &impl Serialize) -> io::Result<()> {
     let temporary = file.with_extension("json.new");
     let mut out = File::create(&temporary)?;
+    if let Ok(old) = fs::metadata(file) {
+        let _ = std::os::unix::fs::fchown(&out, None, Some(std::os::unix::fs::MetadataExt::gid(&old)));
+        out.set_permissions(old.permissions())?;
+    }
     out.write_all(&serde_json::to_vec_pretty(content)?)?;
     out.write_all(b"\n")?;
     out.sync_all()?;

@@ -18,6 +18,7 @@ pub struct MountEntry {
     pub mount_point: PathBuf,
     pub file_system: String,
     pub source: OsString,
+    pub is_read_only: bool,
 }
 
 impl MountEntry {
@@ -65,6 +66,8 @@ fn parse_line(line: &[u8]) -> Option<MountEntry> {
     let device = String::from_utf8(fields.nth(2)?.to_vec()).ok()?;
     let root = unescape(fields.next()?);
     let mount_point = unescape(fields.next()?);
+    let is_ro = |options: &[u8]| options.split(|&byte| byte == b',').any(|option| option == b"ro");
+    let is_read_only = is_ro(fields.next()?);
     let mut rest = fields.skip_while(|&field| field != b"-").skip(1);
     Some(MountEntry {
         device,
@@ -72,6 +75,7 @@ fn parse_line(line: &[u8]) -> Option<MountEntry> {
         mount_point: PathBuf::from(mount_point),
         file_system: String::from_utf8_lossy(rest.next()?).into_owned(),
         source: unescape(rest.next()?),
+        is_read_only: is_read_only || rest.next().is_some_and(is_ro),
     })
 }
 
@@ -121,6 +125,7 @@ mod tests {
                 mount_point: "/mnt/with blank".into(),
                 file_system: FILE_SYSTEM_TYPE.into(),
                 source: "/etc/dfs/cluster.toml".into(),
+                is_read_only: false,
             }
         );
     }

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use dfs_common::{Cause, ErrorCode, InodeId, NodeName, Reason, VolumeId};
+use dfs_common::{Cause, ErrorCode, InodeId, MetaId, NodeName, Reason, VolumeId};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
@@ -59,10 +59,24 @@ pub(crate) enum KeyError {
     NoProvider,
     #[error("the identity provider {0}: {1}")]
     Provider(String, Cause),
+    #[error("the identity provider {0} is not available: {1}")]
+    ProviderAway(String, Cause),
+    #[error("a backup of the new key; make one: dfs keys backup FILE")]
+    NeedsBackup,
+    #[error("the automatic backup; see: dfs health detail")]
+    AwaitsBackup,
+    #[error("{0}")]
+    BadBackup(&'static str),
+    #[error("keys-{0} cannot write a backup there: {1}")]
+    NotWritten(MetaId, String),
+    #[error("no backup is known at {0}; see: dfs keys backup --list")]
+    NoSuchBackup(String),
+    #[error("{0} is a backup of keys that this server lacks; restore it, or move it away")]
+    BetterBackup(PathBuf),
     #[error("no user is subject {0:?} of the provider; an administrator sets that: dfs user subject")]
     NoSubject(String),
     #[error(
-        "the key servers have lost the keys of volume {0}; restore their data, or give up its files: dfs keys rotate {0}"
+        "the key servers have lost the keys of volume {0}; restore a backup (dfs keys restore), or give up its files: dfs keys rotate {0}"
     )]
     VolumeLost(VolumeId),
     #[error("the key of inode {0} is not from these key servers; just remove the file")]
@@ -83,9 +97,17 @@ impl Reason for KeyError {
             Self::NotMember(_) | Self::Foreign(..) | Self::OtherMaster | Self::NotFile(_) | Self::Unshreddable(_) => {
                 ErrorCode::InvalidArgument
             }
-            Self::InUse(..) | Self::TooManyVersions(_) => ErrorCode::Busy,
+            Self::InUse(..) | Self::NeedsBackup | Self::AwaitsBackup | Self::TooManyVersions(_) => ErrorCode::Busy,
             Self::File(..) | Self::Stopped(..) => ErrorCode::Internal,
-            Self::BadInvitation(_) | Self::BadLogin(_) => ErrorCode::InvalidArgument,
+            Self::BadInvitation(_)
+            | Self::BadBackup(_)
+            | Self::NotWritten(..)
+            | Self::BetterBackup(_)
+            | Self::BadLogin(_) => ErrorCode::InvalidArgument,
+
+            Self::NoSuchBackup(_) => ErrorCode::NotFound,
+
+            Self::ProviderAway(..) => ErrorCode::Timeout,
             Self::NoProvider => ErrorCode::NotSupported,
             Self::Forbidden(..)
             | Self::Invalid(_)

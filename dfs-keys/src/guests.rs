@@ -1,20 +1,107 @@
 //! Callers without a certificate: machines that join, and users who log in. Nobody gets a
 //! certificate before the audit trail has a record of it.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_common::wire::keys::KeyServerRequest;
 use dfs_common::wire::members::{Admission, Confidential, GuestRequest, GuestResponse, MemberEvent, MemberKey};
+use dfs_common::wire::members::{Provider, ProviderOptions};
+use dfs_common::wire::meta::UpdateId;
 use dfs_common::{ErrorCode, NodeName, PrincipalName, Result, UserId};
 use dfs_crypto::term::{Renewal, Term};
+use dfs_net::BootInstant;
+use parking_lot::Mutex;
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 use crate::attempts::Source;
 use crate::error::KeyError;
-use crate::members::at_provider;
-use crate::provider::Discovered;
+
+use crate::provider::{Discovered, Fault, Poll};
 use crate::service::{KeyService, RECORD_WAIT};
 use crate::vault::Ticket;
+
+/// How long a guest waits for the provider, before it is told to ask again.
+const PROVIDER_WAIT: Duration = Duration::from_secs(10);
+
+/// For how long the provider's endpoints, and its answers to guests, are kept.
+const KEPT: Duration = Duration::from_mins(2);
+
+/// Guests for whom the provider is being asked.
+const POLLS_MAX: usize = 128;
+
+type Cached = (BootInstant, Arc<Discovered>);
+type Answer = watch::Receiver<Option<Result<Poll>>>;
+
+/// Log-ins at the provider. It gives the token for a code only once, so a slow answer is kept until
+/// the guest asks again.
+#[derive(Default)]
+pub(crate) struct Logins {
+    provider: Arc<Mutex<Option<Cached>>>,
+    /// By the hash of the code and the guest's key.
+    polls: Mutex<BTreeMap<[u8; 32], (BootInstant, Answer)>>,
+}
+
+impl Logins {
+    /// Runs `work` on a thread that may block.
+    fn at_provider<T: Send + 'static>(
+        &self,
+        (provider, options): (Provider, ProviderOptions),
+        work: impl FnOnce(&Discovered) -> Result<T, Fault> + Send + 'static,
+    ) -> tokio::task::JoinHandle<Result<T>> {
+        let cache = Arc::clone(&self.provider);
+        tokio::task::spawn_blocking(move || {
+            let issuer = provider.issuer.clone();
+            let known = cache
+                .lock()
+                .clone()
+                .filter(|(at, it)| at.elapsed() < KEPT && it.is(&provider, &options));
+            let discover = || {
+                let found = Arc::new(Discovered::new(provider, options)?);
+                *cache.lock() = Some((BootInstant::now(), Arc::clone(&found)));
+                Ok(found)
+            };
+            let outcome = known
+                .map_or_else(discover, |(_, it)| Ok(it))
+                .and_then(|found| work(&found));
+            Ok(outcome.map_err(|fault| match fault {
+                Fault::Passing(cause) => KeyError::ProviderAway(issuer, cause),
+                Fault::Final(cause) => KeyError::Provider(issuer, cause),
+            })?)
+        })
+    }
+
+    async fn poll(&self, provider: (Provider, ProviderOptions), id: [u8; 32], code: Confidential) -> Result<Poll> {
+        let mut answer = {
+            let mut polls = self.polls.lock();
+            polls.retain(|_, (at, _)| at.elapsed() < KEPT);
+            if polls.len() >= POLLS_MAX && !polls.contains_key(&id) {
+                return Ok(Poll::Pending);
+            }
+            let ask = || {
+                let (sender, answer) = watch::channel(None);
+                let asked = self.at_provider(provider, move |provider| provider.poll(&code.0));
+                tokio::spawn(async move { sender.send(asked.await.ok()) });
+                (BootInstant::now(), answer)
+            };
+            polls.entry(id).or_insert_with(ask).1.clone()
+        };
+        let Ok(answer) = tokio::time::timeout(PROVIDER_WAIT, answer.wait_for(Option::is_some)).await else {
+            return Ok(Poll::Pending);
+        };
+        let answer = answer
+            .ok()
+            .and_then(|answer| answer.clone())
+            .unwrap_or(Ok(Poll::Pending));
+        if !matches!(answer, Ok(Poll::Subject(_))) {
+            self.polls.lock().remove(&id);
+        }
+        answer
+    }
+}
 
 impl KeyService {
     pub(crate) async fn answer_guest(&self, from: IpAddr, request: GuestRequest) -> GuestResponse {
@@ -45,7 +132,7 @@ impl KeyService {
 
     async fn admit(&self, from: IpAddr, request: GuestRequest) -> Result<GuestResponse> {
         let vault = self.current().await?;
-        let provider = || vault.provider.clone().ok_or(KeyError::NoProvider);
+
         match request {
             GuestRequest::Join { secret, key } => self.join(from, &secret, key).await,
             GuestRequest::LogIn { user, passphrase, key } => {
@@ -59,18 +146,26 @@ impl KeyService {
                 self.log_in((name, Some(user)), key, format!("by passphrase, from {from}"))
                     .await
             }
-            GuestRequest::BeginAtProvider => at_provider(provider()?, Discovered::begin)
-                .await
-                .map(GuestResponse::Prompt),
+            GuestRequest::BeginAtProvider => {
+                let begun = self
+                    .logins
+                    .at_provider(self.provider_of(&vault)?, Discovered::begin)
+                    .await;
+                begun.map_err(|_| KeyError::Unexpected)?.map(GuestResponse::Prompt)
+            }
             GuestRequest::LogInByProvider { device_code, key } => {
-                let subject = at_provider(provider()?, move |provider| provider.subject(&device_code.0));
-                let Some(subject) = subject.await? else {
-                    return Ok(GuestResponse::Pending);
+                let id = *blake3::keyed_hash(&key.0, device_code.0.as_bytes()).as_bytes();
+                let subject = match self.logins.poll(self.provider_of(&vault)?, id, device_code).await? {
+                    Poll::Pending => return Ok(GuestResponse::Pending),
+                    Poll::SlowDown => return Ok(GuestResponse::SlowDown),
+                    Poll::Subject(subject) => subject,
                 };
                 let found = vault.by_subject(&subject);
                 let (name, member) = found.ok_or_else(|| KeyError::NoSubject(subject.clone()))?;
                 let how = format!("as subject {subject:?}, from {from}");
-                self.log_in((name, member.user.clone()), key, how).await
+                let admitted = self.log_in((name, member.user.clone()), key, how).await?;
+                self.logins.polls.lock().remove(&id);
+                Ok(admitted)
             }
         }
     }
@@ -95,10 +190,11 @@ impl KeyService {
             Err(KeyError::BadToken(why).into())
         });
         let address = used.await?;
-        self.record(name, MemberEvent::Join(format!("from {from}"))).await?;
+        self.record((name, UpdateId::fresh()), MemberEvent::Join(format!("from {from}")))
+            .await?;
         info!(%name, %from, "a machine joins");
         let term = Term::new(now, Term::USUAL, Renewal::Automatic);
-        let admission = self.admission(self.authority.certify((name, issue), key, term)?);
+        let admission = self.admission(self.authority.certify((name, issue), key, term)?).await;
         Ok(GuestResponse::Admitted(Box::new(Admission { address, ..admission })))
     }
 
@@ -109,17 +205,21 @@ impl KeyService {
         how: String,
     ) -> Result<GuestResponse> {
         let issue = self.metadata.issue(name).await?;
-        self.record(name, MemberEvent::LogIn(how)).await?;
+        self.record((name, UpdateId::fresh()), MemberEvent::LogIn(how)).await?;
         let term = Term::new(self.now(), Term::OF_LOGIN, Renewal::ByLogin);
-        let admission = self.admission(self.authority.certify((name, issue), key, term)?);
+        let admission = self.admission(self.authority.certify((name, issue), key, term)?).await;
         Ok(GuestResponse::Admitted(Box::new(Admission { user, ..admission })))
     }
 
-    fn admission(&self, certificate: String) -> Admission {
+    async fn admission(&self, certificate: String) -> Admission {
+        // A server may have moved since the last report.
+        let _ = tokio::time::timeout(RECORD_WAIT, self.check_in()).await;
+        let (meta, key_servers) = self.reporter.addresses();
         Admission {
             certificate,
             authority: self.authority.certificate_pem().to_owned(),
-            meta: self.metadata.0.addresses(),
+            meta: meta.into_iter().collect(),
+            key_servers,
             address: None,
             user: None,
         }

@@ -8,6 +8,7 @@
 //!
 //! - A master key is used only after a majority of the servers has wrapped it durably.
 //! - A version of a KEK is destroyed only after no file needs it or can still get it (`retire`).
+//! - Once there is a backup, no file key moves to a version that no backup has (`backup`).
 //! - Each destruction begins a new master key, and every wrapper destroys what wrapped the earlier
 //!   one. So the old log and its backups no longer open.
 //!
@@ -15,18 +16,21 @@
 //! (`members`), and to machines that join and users who log in (`guests`).
 
 mod attempts;
+pub mod backup;
 mod error;
 mod guests;
-mod http;
+mod lost;
 mod machine;
 mod masters;
 mod members;
 mod metadata;
 mod provider;
+mod report;
 mod requests;
 mod retire;
 mod server;
 mod service;
+mod updates;
 mod upkeep;
 mod vault;
 mod wrapper;

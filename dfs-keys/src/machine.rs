@@ -8,12 +8,14 @@ use dfs_consensus::{MachineError, RowSink, RowSource, Seal, StateMachine};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::vault::Vault;
+use crate::vault::{Change, Vault};
 
-/// The key of the row with revision, master and provider, and the beginnings of all other keys.
+/// The key of the row with revision, master and provider, and the beginning of all other keys.
 const HEAD: &[u8] = b"head";
+const CHANGE: &[u8] = b"change";
+
+/// Only snapshots of format 1 have such rows, and rows of volumes.
 const MEMBER: &[u8] = b"member";
-const VOLUME: &[u8] = b"volume";
 
 #[derive(Debug, Default)]
 pub(crate) struct Machine {
@@ -46,13 +48,14 @@ impl StateMachine for Machine {
             let at = self.position.lock();
             (at.clone(), Arc::clone(&self.vault.borrow()))
         };
+        let answers = vault
+            .answers
+            .iter()
+            .map(|(id, answer)| Change::Answered(*id, answer.clone()));
+        for (number, change) in (0_u64..).zip(vault.as_changes().chain(answers)) {
+            sink(&[CHANGE, &number.to_be_bytes()].concat(), &codec::encode(&change)?)?;
+        }
         sink(HEAD, &codec::encode(&(vault.revision, vault.master, &vault.provider))?)?;
-        for row in &vault.members {
-            sink(&[MEMBER, row.0.to_string().as_bytes()].concat(), &codec::encode(&row)?)?;
-        }
-        for row in &vault.volumes {
-            sink(&[VOLUME, &row.0.0.to_be_bytes()[..]].concat(), &codec::encode(&row)?)?;
-        }
         Ok(position.unwrap_or_default())
     }
 
@@ -62,6 +65,8 @@ impl StateMachine for Machine {
             let (key, value) = row?;
             if key == HEAD {
                 (vault.revision, vault.master, vault.provider) = codec::decode(&value)?;
+            } else if key.starts_with(CHANGE) {
+                vault.carry_out(codec::decode(&value)?);
             } else if key.starts_with(MEMBER) {
                 let (name, member) = codec::decode(&value)?;
                 vault.members.insert(name, member);

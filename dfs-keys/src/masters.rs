@@ -14,7 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use dfs_common::wire::keys::{Envelope, Master, MasterId, WrapperKind};
 use dfs_common::{ClusterId, NodeName, Result};
 use dfs_crypto::MasterKey;
-use dfs_disk::directory::replace_json;
+use dfs_disk::directory::{read_small, replace_json};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
@@ -77,7 +77,7 @@ impl Masters {
                 fs::remove_file(&path).map_err(KeyError::file(&path))?;
                 continue;
             }
-            match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<MasterFile>(&bytes)?)) {
+            match read_small(&path).and_then(|bytes| Ok(serde_json::from_slice::<MasterFile>(&bytes)?)) {
                 Ok(file) => drop(known.files.insert(file.master.id, file)),
                 Err(error) => warn!(path = %path.display(), %error, "a copy of a master key cannot be read"),
             }
@@ -86,7 +86,7 @@ impl Masters {
             prefix: format!("dfs-{me}-{cluster}-"),
             directory,
             wrapper,
-            default_wrapper: Wrapper::new(None, credentials),
+            default_wrapper: Wrapper::in_files(credentials),
             turn: Arc::new(Semaphore::new(1)),
             known: Mutex::new(known),
         }))
@@ -94,6 +94,10 @@ impl Masters {
 
     pub(crate) fn key(&self, id: MasterId) -> Option<MasterKey> {
         self.known.lock().keys.get(&id).cloned()
+    }
+
+    pub(crate) const fn wrapper(&self) -> &Wrapper {
+        &self.wrapper
     }
 
     pub(crate) fn is_wrapped(&self, id: MasterId) -> bool {
@@ -169,6 +173,28 @@ impl Masters {
             Ok(())
         })
         .await
+    }
+
+    /// Tries whether this server's copy would open after a restart. If not, or if the wrapper has a
+    /// newer key for it, it counts as not wrapped, and so is wrapped again from memory.
+    pub(crate) async fn check(self: &Arc<Self>, id: MasterId) {
+        let file = self.known.lock().files.get(&id).cloned();
+        let Some((label, (_, wrapped))) = file.and_then(|file| Some((file.label, file.wrapped?))) else {
+            return;
+        };
+        let checked = self.blocking(move |this| {
+            let wrapped = STANDARD.decode(wrapped).unwrap_or_default();
+            if this.wrapper.open(&label, &wrapped)?.id(id.generation) != id {
+                return Err(KeyError::OtherMaster.into());
+            }
+            if this.wrapper.has_newer_key(&label, &wrapped)? {
+                this.known.lock().wrapped.remove(&id);
+            }
+            Ok(())
+        });
+        if checked.await.is_err() {
+            self.known.lock().wrapped.remove(&id);
+        }
     }
 
     /// Destroys the keys that `present` has replaced, and those that lost against it. Keys of later
@@ -253,7 +279,7 @@ mod tests {
     async fn a_replaced_key_opens_nowhere_and_later_ones_stay() {
         let scratch = tempfile::tempdir().unwrap();
         let open = |directory: &str| {
-            let (me, wrapper) = (NodeName::new(Role::Keys, 1), Wrapper::new(None, scratch.path()));
+            let (me, wrapper) = (NodeName::new(Role::Keys, 1), Wrapper::in_files(scratch.path()));
             Masters::open(
                 (ClusterId([7; 16]), me),
                 scratch.path().join(directory),

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use dfs_common::access::FIRST_USER;
 use dfs_common::wire::keys::{KeyEvent, KeyResponse};
-use dfs_common::wire::members::{Invitation, LoginChange, MemberEvent, MemberKey, MemberRequest, Provider};
-use dfs_common::{CertificateIssue, ErrorCode, NodeName, PrincipalName, Result, Role, Timestamp, UserId};
+use dfs_common::wire::members::{Invitation, LoginChange, MemberEvent, MemberKey, Provider, ProviderOptions};
+use dfs_common::wire::meta::UpdateId;
+use dfs_common::{CertificateIssue, ErrorCode, NodeName, PrincipalName, Result, Role, Timestamp, UserId, codec};
 use dfs_crypto::PeerIdentity;
-use dfs_crypto::passphrase::PassphraseHash;
+use dfs_crypto::passphrase::{PASSPHRASE_CHARS, PassphraseHash};
 use dfs_crypto::term::{Renewal, Term};
 use dfs_net::check_expiry;
 use tracing::info;
@@ -17,41 +18,18 @@ use crate::attempts::Source;
 use crate::error::KeyError;
 use crate::provider::Discovered;
 use crate::service::{KeyService, RECORD_WAIT};
-use crate::vault::{Change, Fate, Ticket, Vault};
+use crate::updates::Requester;
+use crate::vault::{Change, Ticket, Vault};
 
-const PASSPHRASE_CHARS: std::ops::RangeInclusive<usize> = 10..=1_024;
 const TOKEN_MAX_S: u32 = 7 * 24 * 60 * 60;
+const OPTIONS_AAD: &[u8] = b"provider options";
 const SUBJECT_MAX_BYTES: usize = 255;
 const CLOCKS_MAY_DIFFER: Duration = Duration::from_mins(10);
 
 impl KeyService {
-    pub(crate) async fn about_members(&self, peer: PeerIdentity, request: MemberRequest) -> Result<KeyResponse> {
-        let by = peer.name;
-        match request {
-            MemberRequest::Renew(key) => self.renew(peer, key).await.map(KeyResponse::Certificate),
-            MemberRequest::Invite(invitation) => self
-                .invite((by, peer.issue), invitation)
-                .await
-                .map(KeyResponse::Invited),
-            MemberRequest::SetLogin { user, name, change } => self.set_login(by, (user, name), change).await,
-            MemberRequest::SetProvider(provider) => self.set_provider(by, provider).await,
-            MemberRequest::RotateHeld(name) => {
-                let volumes = self.current().await?.member(name).fetched;
-                for &volume in &volumes {
-                    self.retire_all(by, volume, Fate::Rewrap).await?;
-                }
-                let forgotten = self.change_member(name, |member| {
-                    member.fetched = &member.fetched - &volumes;
-                    Ok(())
-                });
-                forgotten.await.map(|()| KeyResponse::Rotating(volumes))
-            }
-        }
-    }
-
     /// The new certificate has the same issue, so it is revoked together with the old one. That is
     /// why this needs neither a quorum nor the metadata group.
-    async fn renew(&self, peer: PeerIdentity, key: MemberKey) -> Result<String> {
+    pub(crate) async fn renew(&self, peer: PeerIdentity, key: MemberKey) -> Result<String> {
         let now = self.now();
         check_expiry(&peer, now).map_err(KeyError::Invalid)?;
         if peer.term.renewal == Renewal::ByLogin {
@@ -68,20 +46,28 @@ impl KeyService {
         let term = Term::new(from, Term::USUAL, Renewal::Automatic);
         let certificate = self.authority.certify((peer.name, peer.issue), key, term)?;
         info!(peer = %peer.name, "a certificate is renewed");
-        let _ = tokio::time::timeout(RECORD_WAIT, self.record(peer.name, MemberEvent::Renew)).await;
+        let _ = tokio::time::timeout(
+            RECORD_WAIT,
+            self.record((peer.name, UpdateId::fresh()), MemberEvent::Renew),
+        )
+        .await;
         Ok(certificate)
     }
 
     /// Replaces an earlier invitation for the same name.
-    async fn invite(&self, by: (NodeName, CertificateIssue), invitation: Invitation) -> Result<NodeName> {
+    pub(crate) async fn invite(
+        &self,
+        (by, request): Requester,
+        issue: CertificateIssue,
+        invitation: Invitation,
+    ) -> Result<KeyResponse> {
         if invitation.seconds > TOKEN_MAX_S {
             return Err(KeyError::BadInvitation("a join token lasts at most 7d").into());
         }
         loop {
             let vault = self.current().await?;
-            // The request may arrive twice.
-            if let Some((name, _)) = vault.ticket(invitation.hash) {
-                return Ok(name);
+            if let Some(answer) = vault.answer(request) {
+                return Ok(answer);
             }
             let name = name_for(&vault, invitation)?;
             let mut member = vault.member(name);
@@ -91,19 +77,24 @@ impl KeyService {
                 address: invitation.address,
                 issue: self.metadata.issue(name).await?,
                 until: Timestamp::from_nanos(self.now().nanos.saturating_add(seconds * 1_000_000_000)),
-                by,
+                by: (by, issue),
                 used_for: None,
             });
-            self.record(by.0, MemberEvent::Invite(name)).await?;
-            if self.propose(&vault.command(Change::Member(name, member))).await? {
-                return Ok(name);
+            self.record((by, request.step(name.number as u32)), MemberEvent::Invite(name))
+                .await?;
+            let answer = KeyResponse::Invited(name);
+            let command = vault
+                .command(Change::Member(name, member))
+                .and(Change::Answered(request, answer.clone()));
+            if self.propose(&command).await? {
+                return Ok(answer);
             }
         }
     }
 
-    async fn set_login(
+    pub(crate) async fn set_login(
         &self,
-        by: NodeName,
+        by: Requester,
         (user, name): (UserId, PrincipalName),
         change: LoginChange,
     ) -> Result<KeyResponse> {
@@ -131,30 +122,56 @@ impl KeyService {
             }
         };
         self.record(by, MemberEvent::SetLogin(format!("{name} {what}"))).await?;
-        let changed = self.change_member(id, |member| {
+        let changed = self.once(by.1, |vault| {
+            let mut member = vault.member(id);
             member.user = Some(name.clone());
             match &change {
                 LoginChange::Passphrase(_) => member.passphrase = hash,
                 LoginChange::Subject(subject) => member.subject.clone_from(subject),
             }
-            Ok(())
+            Ok((vec![Change::Member(id, member)], KeyResponse::Done))
         });
-        changed.await.map(|()| KeyResponse::Done)
+        changed.await
     }
 
-    async fn set_provider(&self, by: NodeName, provider: Option<Provider>) -> Result<KeyResponse> {
+    pub(crate) async fn set_provider(
+        &self,
+        by: Requester,
+        provider: Option<Provider>,
+        options: ProviderOptions,
+    ) -> Result<KeyResponse> {
+        let sealed = if options == ProviderOptions::default() {
+            Vec::new()
+        } else {
+            self.authority.sealer()?.seal(OPTIONS_AAD, &codec::encode(&options)?)?
+        };
         if let Some(provider) = provider.clone() {
-            at_provider(provider, |_| Ok(())).await?;
+            let issuer = provider.issuer.clone();
+            let found = tokio::task::spawn_blocking(move || Discovered::new(provider, options)).await;
+            // An administrator who waits for the answer should see any fault at once.
+            found
+                .map_err(|_| KeyError::Unexpected)?
+                .map_err(|fault| KeyError::Provider(issuer, fault.into_cause()))?;
         }
         let what = provider.as_ref().map_or("none", |provider| &provider.issuer);
         self.record(by, MemberEvent::SetLogin(format!("the provider is {what}")))
             .await?;
-        let change = || Change::Provider(provider.clone());
-        while !self.propose(&self.current().await?.command(change())).await? {}
-        Ok(KeyResponse::Done)
+        let changes = vec![Change::Provider(provider), Change::ProviderOptions(sealed)];
+        self.once(by.1, |_| Ok((changes.clone(), KeyResponse::Done))).await
     }
 
-    pub(crate) async fn record(&self, by: NodeName, event: MemberEvent) -> Result<()> {
+    pub(crate) fn provider_of(&self, vault: &Vault) -> Result<(Provider, ProviderOptions)> {
+        let provider = vault.provider.clone().ok_or(KeyError::NoProvider)?;
+        if vault.provider_options.is_empty() {
+            return Ok((provider, ProviderOptions::default()));
+        }
+        let options = self.authority.sealer()?.open(OPTIONS_AAD, &vault.provider_options);
+        let options = options
+            .map_err(|_| KeyError::BadLogin("the cluster has a new authority, so the provider must be set again"))?;
+        Ok((provider, codec::decode(&options)?))
+    }
+
+    pub(crate) async fn record(&self, by: Requester, event: MemberEvent) -> Result<()> {
         self.metadata.record(by, KeyEvent::Member(event)).await
     }
 
@@ -167,18 +184,6 @@ impl KeyService {
         let done = tokio::task::spawn_blocking(move || (work(), turn)).await;
         Ok(done.map_err(|_| KeyError::Unexpected)?.0?)
     }
-}
-
-/// Runs `work` on a thread that may block.
-pub(crate) async fn at_provider<T: Send + 'static>(
-    provider: Provider,
-    work: impl FnOnce(&Discovered) -> Result<T, dfs_common::Cause> + Send + 'static,
-) -> Result<T> {
-    let done = tokio::task::spawn_blocking(move || {
-        let outcome = Discovered::new(provider.clone()).and_then(|found| work(&found));
-        outcome.map_err(|cause| KeyError::Provider(provider.issuer, cause))
-    });
-    Ok(done.await.map_err(|_| KeyError::Unexpected)??)
 }
 
 fn name_for(

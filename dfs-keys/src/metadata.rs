@@ -1,10 +1,11 @@
 //! Calls to the metadata leader.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{Announcement, KeyEvent, KeyOfFile, KeyServerAnswer, KeyServerRequest};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{CertificateIssue, InodeId, KekVersion, NodeName, Result};
+use dfs_common::wire::keys::{Announcement, KekRange, KeyEvent, KeyOfFile, KeyServerAnswer, KeyServerRequest};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update, UpdateId};
+use dfs_common::{CertificateIssue, InodeId, NodeName, Result, VolumeId};
 use dfs_net::GroupLeader;
 use tokio::time::Instant;
 
@@ -28,8 +29,23 @@ impl Metadata {
         }
     }
 
-    pub(crate) async fn record(&self, asker: NodeName, event: KeyEvent) -> Result<()> {
-        self.ask(KeyServerRequest::Record { asker, event }).await.map(drop)
+    /// The audit trail gets one record for each id.
+    pub(crate) async fn record(&self, (asker, id): (NodeName, UpdateId), event: KeyEvent) -> Result<()> {
+        let request = MetaRequest::Update(Once {
+            id,
+            what: Update::RecordKeyEvent { asker, event },
+        });
+        self.0
+            .ask::<MetaResponse>(&request, Instant::now() + DEADLINE)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn ranges(&self) -> Result<BTreeMap<VolumeId, KekRange>> {
+        match self.ask(KeyServerRequest::Ranges).await? {
+            KeyServerAnswer::Ranges(ranges) => Ok(ranges),
+            _ => Err(KeyError::Unexpected.into()),
+        }
     }
 
     pub(crate) async fn announce(&self) -> Result<Announcement> {
@@ -39,9 +55,9 @@ impl Metadata {
         }
     }
 
-    pub(crate) async fn floor(&self, request: KeyServerRequest) -> Result<KekVersion> {
+    pub(crate) async fn range(&self, request: KeyServerRequest) -> Result<KekRange> {
         match self.ask(request).await? {
-            KeyServerAnswer::Floor(floor) => Ok(floor),
+            KeyServerAnswer::Range(range) => Ok(range),
             _ => Err(KeyError::Unexpected.into()),
         }
     }

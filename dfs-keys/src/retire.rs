@@ -6,6 +6,9 @@
 //! 3. One scan finds the files that need such a version. Their keys are wrapped again, or erased.
 //! 4. The versions are destroyed, together with the master key.
 //! 5. The audit trail records it, and mounts drop those versions.
+//!
+//! If there are backups, all this waits for one that has the successor. An earlier one would no
+//! longer open the files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +17,8 @@ use std::time::Duration;
 use dfs_common::wire::keys::{
     Destruction, KeyEvent, KeyOfFile, KeyReplacement, KeyServerAnswer, KeyServerRequest, Progress, list_versions,
 };
-use dfs_common::{InodeId, KekVersion, Result, VolumeId};
+use dfs_common::wire::meta::UpdateId;
+use dfs_common::{InodeId, KekVersion, Result, VolumeId, codec};
 use dfs_crypto::{KeyBinding, Keyring};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -30,7 +34,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const MOUNTS_POLL: Duration = Duration::from_millis(200);
 
 /// A scan rests this many times as long as it works, so that clients hardly notice it.
-const REST_TIMES: u32 = 19;
+pub(crate) const REST_TIMES: u32 = 19;
 
 type Fates = BTreeMap<KekVersion, Fate>;
 
@@ -50,14 +54,14 @@ pub(crate) async fn run(service: Arc<KeyService>) {
         let work = async {
             while vault.wait_for(|vault| unfinished(vault).next().is_some()).await.is_ok() {
                 let volumes: Vec<_> = unfinished(&service.known()).collect();
+                let mut is_stuck = false;
                 for id in volumes {
-                    match service.advance(id).await {
-                        Ok(()) => service.waits_for(id, None),
-                        Err(error) => {
-                            service.waits_for(id, Some(error.detail));
-                            sleep(RETRY).await;
-                        }
-                    }
+                    let outcome = service.advance(id).await;
+                    is_stuck |= outcome.is_err();
+                    service.waits_for(id, outcome.err().map(|error| error.detail));
+                }
+                if is_stuck {
+                    sleep(RETRY).await;
                 }
             }
         };
@@ -77,6 +81,7 @@ impl KeyService {
         {
             info!(volume = %id, "retiring keys waits: {what}");
         }
+        progress.needs_backup = what == Some(KeyError::NeedsBackup.to_string());
         progress.waits_for = what;
     }
 
@@ -89,20 +94,22 @@ impl KeyService {
         let Some(highest) = volume.retiring.keys().next_back() else {
             return Ok(());
         };
+        let version = volume.current();
+        self.backups.require(&vault, id, version).await?;
         let mut ring = self.ring.clone();
         ring.set(id, volume.open(id, &master)?);
         self.refresh_mounts(id).await?;
-        let floor = highest.next();
-        let floor = self
+        let range = self
             .metadata
-            .floor(KeyServerRequest::SetFloor { volume: id, floor })
+            .range(KeyServerRequest::Issued { volume: id, version })
             .await?;
-        // The vault was restored from a backup that is older than the metadata.
-        if volume.current() < floor {
-            return self
-                .change(id, |volume, master| volume.begin_from(floor, (id, master), self.now()))
-                .await;
+        if range.highest > version {
+            return self.catch_up(id, range).await;
         }
+        let floor = highest.next();
+        self.metadata
+            .ask(KeyServerRequest::SetFloor { volume: id, floor })
+            .await?;
         self.replace_keys(id, &volume.retiring, &ring).await?;
         // Without this loop, a wrapper that is missing would cause one scan after the other.
         while let Err(error) = self.destroy(id, &volume.retiring).await {
@@ -113,7 +120,7 @@ impl KeyService {
     }
 
     /// Returns when every mount of a host has the present keys, or has ended.
-    async fn refresh_mounts(&self, id: VolumeId) -> Result<()> {
+    pub(crate) async fn refresh_mounts(&self, id: VolumeId) -> Result<()> {
         let announcement = self.metadata.announce().await?;
         while let KeyServerAnswer::Behind(Some((session, label))) =
             self.metadata.ask(KeyServerRequest::Behind(announcement)).await?
@@ -204,7 +211,10 @@ impl KeyService {
     async fn announce_destruction(&self, id: VolumeId, last: &Destruction) -> Result<()> {
         info!(volume = %id, versions = list_versions(&last.versions), files = last.files, "keys are destroyed");
         self.metadata
-            .record(last.by, KeyEvent::Destroy(id, last.versions.clone()))
+            .record(
+                (last.by, UpdateId::of(&codec::encode(&(id, last))?)),
+                KeyEvent::Destroy(id, last.versions.clone()),
+            )
             .await?;
         self.refresh_mounts(id).await?;
         let announced = self.change(id, |volume, _| {

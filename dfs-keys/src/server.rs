@@ -6,13 +6,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use dfs_common::config::{ClusterConfig, NodeSection};
 use dfs_common::format::Format;
-use dfs_common::wire::keys::{KeyRequest, KeyResponse};
+use dfs_common::wire::keys::LogMark;
 use dfs_common::{Cause, ClusterId, MetaId, NodeName, Result, Role};
 use dfs_consensus::room::Room;
-use dfs_consensus::{Consensus, RaftConsensus, RaftOptions, Transport, reset_for_rebuild};
+use dfs_consensus::{BetweenServers, Consensus, RaftConsensus, RaftOptions, Replaced, reset_for_rebuild};
 use dfs_crypto::{CertificateAuthority, Credentials, Keyring, Recipient};
 use dfs_disk::directory::{LockedDirectory, Unusable};
 use dfs_net::{BootInstant, CancellationToken, Endpoint, GroupLeader};
@@ -21,18 +20,22 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
+use crate::backup::{self, Backups};
 use crate::error::KeyError;
+use crate::guests::Logins;
 use crate::machine::{Hashed, Machine};
 use crate::masters::Masters;
 use crate::metadata::Metadata;
+use crate::report::{self, Reporter};
 use crate::service::KeyService;
 use crate::wrapper::Wrapper;
-use crate::{retire, upkeep};
+use crate::{lost, retire, upkeep};
 
 /// Covers everything in the data directory. To change that, append an upgrade (docs/UPGRADING.md).
 const FORMAT: Format<'_> = Format {
     oldest: 1,
-    upgrades: &[],
+    // 2 adds commands and rows, which an older program must not meet.
+    upgrades: &[&[]],
 };
 
 /// The log is short, since keys change rarely.
@@ -81,26 +84,22 @@ impl KeyServer {
         let peers = GroupLeader::new(endpoint.clone(), Role::Keys, config.key_addresses());
         let peers = Arc::new(peers.ok_or(KeyError::NotMember(name))?);
         let metadata = GroupLeader::new(endpoint.clone(), Role::Meta, config.meta_addresses());
-        let wrapper = Wrapper::new(node.wrapper.as_ref(), &config.credentials);
+        let wrapper = Wrapper::new(node.wrapper.as_ref(), &config.credentials, &node.data)?;
         let masters = Masters::open((cluster, name), node.data.join("masters"), wrapper, &config.credentials)?;
         let (machine, room) = (Arc::new(Machine::default()), Arc::new(Room::open_small(&node.data)));
 
-        let directory = node.data.join("raft");
-        let start_engine = || {
-            let members = peers.ids().into_iter().collect();
-            let mut options = RaftOptions::new(cluster, me, members, directory.clone(), Arc::new(Hashed), room.clone());
-            options.segment_size_bytes = SEGMENT_BYTES;
-            (options.snapshot_every, options.keep_behind_snapshot) = (SNAPSHOT_EVERY, SNAPSHOT_EVERY);
-            RaftConsensus::start(options, Arc::new(BetweenServers(peers.clone())), machine.clone())
+        let (service_report, replaced) = (Arc::default(), node.data.join("replaced.json"));
+        let reporter = Reporter {
+            config: config.clone(),
+            replaced: Replaced::open(replaced.clone(), endpoint.clone(), Arc::clone(&service_report))
+                .map_err(KeyError::file(replaced))?,
+            service_report,
+            committed: Arc::new(Mutex::new(LogMark::UNKNOWN)),
+            room: Arc::clone(&room),
+            validity: Mutex::default(),
+            leading: Mutex::default(),
         };
-        let engine = match start_engine().await {
-            Err(error) if error.wants_rebuild() => {
-                warn!(%error, "the log is put aside; this server fetches everything from the others");
-                reset_for_rebuild(&directory)?;
-                start_engine().await?
-            }
-            engine => engine?,
-        };
+        let engine = start_engine(&endpoint, &node.data.join("raft"), &reporter, &machine).await?;
         let service = Arc::new(KeyService {
             cluster,
             me,
@@ -119,6 +118,10 @@ impl KeyServer {
             attempts: Mutex::default(),
             started: BootInstant::now(),
             hashing: Arc::new(Semaphore::new(1)),
+            reporter,
+            backups: Backups::new(config.credentials.clone()),
+            logins: Logins::default(),
+            lost: Mutex::default(),
         });
         let stop = CancellationToken::new();
         let (serving, until) = (endpoint.clone(), stop.clone());
@@ -127,7 +130,10 @@ impl KeyServer {
             async move { serving.serve(service, until).await }
         });
         start_task("master", &service, &stop, upkeep::keep_master);
-        start_task("report", &service, &stop, upkeep::report);
+        start_task("access", &service, &stop, upkeep::keep_access);
+        start_task("report", &service, &stop, report::run);
+        start_task("backup", &service, &stop, backup::run);
+        start_task("lost", &service, &stop, lost::run);
         start_task("retire", &service, &stop, retire::run);
         info!(%name, address = %endpoint.local_address(), "the key server is up");
         Ok(Self {
@@ -164,6 +170,37 @@ impl KeyServer {
     }
 }
 
+async fn start_engine(
+    endpoint: &Endpoint,
+    directory: &Path,
+    reporter: &Reporter,
+    machine: &Arc<Machine>,
+) -> Result<Arc<RaftConsensus>> {
+    let (cluster, me) = (endpoint.credentials().cluster(), MetaId(endpoint.name().number));
+    let (_, members) = reporter.addresses();
+    let start = || {
+        let (ids, room) = (members.keys().copied().collect(), Arc::clone(&reporter.room));
+        let mut options = RaftOptions::new(cluster, me, ids, directory.to_owned(), Arc::new(Hashed), room);
+        options.segment_size_bytes = SEGMENT_BYTES;
+        (options.snapshot_every, options.keep_behind_snapshot) = (SNAPSHOT_EVERY, SNAPSHOT_EVERY);
+        options.service_report = Arc::clone(&reporter.service_report);
+        options.committed = Arc::clone(&reporter.committed);
+        let heard = endpoint.clone();
+        let transport = BetweenServers::new(endpoint.clone(), &members, move |id| {
+            heard.key_servers().get(&id).copied()
+        });
+        RaftConsensus::start(options, Arc::new(transport), machine.clone())
+    };
+    match start().await {
+        Err(error) if error.wants_rebuild() => {
+            warn!(%error, "the log is put aside; this server fetches everything from the others");
+            reset_for_rebuild(directory)?;
+            Ok(start().await?)
+        }
+        engine => Ok(engine?),
+    }
+}
+
 fn start_task<F: Future<Output = ()> + Send + 'static>(
     name: &'static str,
     service: &Arc<KeyService>,
@@ -190,20 +227,4 @@ fn lock(path: &Path, cluster: ClusterId, name: NodeName) -> Result<LockedDirecto
         Unusable::DamagedNodeFile(error) => failed(Cause::context("node.json is damaged", error)),
         Unusable::Format(error) => failed(error.into()),
     })
-}
-
-struct BetweenServers(Arc<GroupLeader>);
-
-#[async_trait]
-impl Transport for BetweenServers {
-    async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> Result<Vec<u8>> {
-        match self
-            .0
-            .ask_one(to, &KeyRequest::Consensus { kind, body }, deadline)
-            .await?
-        {
-            KeyResponse::Consensus { body } => Ok(body),
-            _ => Err(KeyError::Unexpected.into()),
-        }
-    }
 }

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{
-    KeyReport, KeyRequest, KeyResponse, KeyServerAnswer, KeyServerRequest, Master, Progress, PublicKey,
-};
+use dfs_common::wire::keys::{KeyRequest, KeyResponse, Master, Progress, PublicKey};
+use dfs_common::wire::meta::UpdateId;
 use dfs_common::{ClusterId, Error, MetaId, NodeName, Result, Timestamp, VolumeId, codec};
 use dfs_consensus::{Consensus, ConsensusError};
 use dfs_crypto::{CertificateAuthority, Keyring, MasterKey, Recipient};
@@ -17,9 +16,12 @@ use tokio::task::JoinSet;
 use tracing::info;
 
 use crate::attempts::{Attempts, Source};
+use crate::backup::Backups;
 use crate::error::KeyError;
+use crate::guests::Logins;
 use crate::masters::Masters;
 use crate::metadata::Metadata;
+use crate::report::Reporter;
 use crate::vault::{Change, Command, Member, Vault, Volume};
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(3);
@@ -56,6 +58,11 @@ pub(crate) struct KeyService {
     pub(crate) attempts: Mutex<Attempts>,
     pub(crate) started: BootInstant,
     pub(crate) hashing: Arc<Semaphore>,
+    pub(crate) reporter: Reporter,
+    pub(crate) backups: Backups,
+    pub(crate) logins: Logins,
+    /// See `KeyReport::lost`. Only the leader knows it.
+    pub(crate) lost: Mutex<Option<BTreeMap<VolumeId, Option<u64>>>>,
 }
 
 fn without_quorum(error: ConsensusError) -> Error {
@@ -89,21 +96,6 @@ impl KeyService {
         begun.map_err(|wait| KeyError::TooManyAttempts(wait.as_secs() + 1))
     }
 
-    /// Reports to the metadata leader, and learns which certificates are valid.
-    pub(crate) async fn check_in(&self) -> Result<()> {
-        let KeyServerAnswer::Validity(validity) = self
-            .metadata
-            .ask(KeyServerRequest::Report(self.report(), self.signer.public_key()))
-            .await?
-        else {
-            return Err(KeyError::Unexpected.into());
-        };
-        self.endpoint.hear_time(validity.time);
-        self.endpoint.refuse(&validity.revoked);
-        self.metadata.0.hear(&validity.meta);
-        Ok(())
-    }
-
     /// The vault with everything that was ever acknowledged.
     pub(crate) async fn current(&self) -> Result<Arc<Vault>> {
         self.consensus.read_barrier().await.map_err(without_quorum)?;
@@ -117,20 +109,35 @@ impl KeyService {
         Ok((vault, master))
     }
 
-    pub(crate) fn report(&self) -> KeyReport {
-        let ((wrapper, wrapper_fault), vault) = (self.masters.condition(), self.known());
-        KeyReport {
-            wrapper,
-            wrapper_fault,
-            serves: self.leads() && self.master_of(&vault).is_some(),
-            has_custodians: vault.master.is_some_and(|master| master.custodians.is_some()),
-        }
-    }
-
     /// Returns whether the vault still had the command's revision.
     pub(crate) async fn propose(&self, command: &Command) -> Result<bool> {
         let outcome = self.consensus.propose(codec::encode(command)?, PROPOSE_DEADLINE).await;
-        codec::decode(&outcome.map_err(without_quorum)?)
+        let is_applied = codec::decode(&outcome.map_err(without_quorum)?)?;
+        if is_applied {
+            // The metadata group is the witness of how far the log reaches.
+            let _ = tokio::time::timeout(RECORD_WAIT, self.check_in()).await;
+        }
+        Ok(is_applied)
+    }
+
+    /// Commits a change together with its answer, unless another copy of the request has done that.
+    /// `make` is called again if another change came between.
+    pub(crate) async fn once(
+        &self,
+        id: UpdateId,
+        make: impl Fn(&Vault) -> Result<(Vec<Change>, KeyResponse)>,
+    ) -> Result<KeyResponse> {
+        loop {
+            let vault = self.current().await?;
+            if let Some(answer) = vault.answer(id) {
+                return Ok(answer);
+            }
+            let (mut changes, answer) = make(&vault)?;
+            changes.push(Change::Answered(id, answer.clone()));
+            if self.propose(&vault.command(Change::Several(changes))).await? {
+                return Ok(answer);
+            }
+        }
     }
 
     /// Changes one volume, which gets its first key if it has none. `change` is called again if
@@ -167,13 +174,14 @@ impl KeyService {
         }
     }
 
-    /// Begins the next master key for these custodians.
-    pub(crate) async fn rekey(&self, custodians: Option<PublicKey>) -> Result<()> {
+    /// Begins the next master key for these custodians, at most once for a request.
+    pub(crate) async fn rekey(&self, custodians: Option<PublicKey>, request: UpdateId) -> Result<()> {
         let before = self.known().master;
         let (master, key) = self.next_master(before, custodians).await?;
         let vault = self.known();
         let command = vault.rekey(self.master_of(&vault).as_ref(), (master, &key), None)?;
-        if vault.master != before || !self.propose(&command).await? {
+        let command = command.and(Change::Answered(request, KeyResponse::Done));
+        if vault.master != before || vault.answer(request).is_some() || !self.propose(&command).await? {
             return Err(KeyError::Changed.into());
         }
         info!(master = %master.id, "a new master key is in use");

@@ -1,13 +1,14 @@
-//! The tasks of every key server: to have the present master key and no other, and to report to the
-//! metadata leader.
+//! The tasks of every key server: to have the present master key and no other, and a wrapper that
+//! opens it after a restart.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::Result;
-use dfs_common::wire::keys::{KEY_REPORT_MS, KeyRequest, KeyResponse, MasterId};
+use dfs_common::wire::keys::{KeyRequest, KeyResponse, MasterId};
+use dfs_common::wire::meta::UpdateId;
 use dfs_crypto::MasterKey;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use crate::error::KeyError;
 use crate::service::{KeyService, PEER_DEADLINE};
@@ -16,10 +17,14 @@ use crate::service::{KeyService, PEER_DEADLINE};
 const RETRY_MIN: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
-/// Uses the wrapper only when the master key has changed, or until an earlier use succeeds.
+/// Uses the wrapper when the master key has changed, until an earlier use succeeds, and now and
+/// then to check it.
 pub(crate) async fn keep_master(service: Arc<KeyService>) {
     let (mut vault, mut leadership) = (service.vault.clone(), service.consensus.leadership());
     let (mut pause, mut logged) = (RETRY_MIN, None);
+    let mut checks = tokio::time::interval(service.masters.wrapper().check_every());
+    checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    checks.reset();
     loop {
         vault.mark_unchanged();
         leadership.mark_unchanged();
@@ -43,24 +48,37 @@ pub(crate) async fn keep_master(service: Arc<KeyService>) {
             Ok(()) = vault.changed() => {}
             Ok(()) = leadership.changed() => {}
             () = tokio::time::sleep(pause), if logged.is_some() => {}
+            _ = checks.tick(), if logged.is_none() => service.check_wrapper().await,
             else => return,
         }
     }
 }
 
-pub(crate) async fn report(service: Arc<KeyService>) {
+/// Keeps the wrapper's token from expiring. Its use must not wait for a wrapper that hangs.
+pub(crate) async fn keep_access(service: Arc<KeyService>) {
+    let wrapper = service.masters.wrapper().clone();
     loop {
-        if let Err(error) = service.check_in().await {
-            debug!(%error, "the metadata leader has not got this server's report");
-        }
-        tokio::time::sleep(Duration::from_millis(KEY_REPORT_MS)).await;
+        let wrapper = wrapper.clone();
+        let Ok(Some(pause)) = tokio::task::spawn_blocking(move || wrapper.renew_access()).await else {
+            return std::future::pending().await;
+        };
+        tokio::time::sleep(pause).await;
     }
 }
 
 impl KeyService {
+    async fn check_wrapper(&self) {
+        if let Some(master) = self.known().master {
+            self.masters.check(master.id).await;
+        }
+    }
+
     async fn tend_master(&self) -> Result<()> {
         let Some(master) = self.known().master else {
-            return if self.leads() { self.rekey(None).await } else { Ok(()) };
+            if self.leads() && !self.import_seed().await? {
+                self.rekey(None, UpdateId::fresh()).await?;
+            }
+            return Ok(());
         };
         let mut loaded = Ok(());
         if self.masters.key(master.id).is_none() {
@@ -77,7 +95,8 @@ impl KeyService {
                 None => loaded.and(Err(KeyError::NoMaster.into())),
             };
         }
-        stored.and(self.masters.destroy_others(master.id).await)
+        stored.and(self.masters.destroy_others(master.id).await)?;
+        self.backups.erase_seed()
     }
 
     /// Gets a master key from another server.

@@ -1,11 +1,13 @@
 //! The replicated state of the key service, and the commands that change it. It has no key in
 //! plaintext. The leader computes each change from one revision, and it applies only to that one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use dfs_common::wire::keys::{Destruction, KEK_VERSIONS_MAX, Master, Progress, VolumeKeyStatus};
+use dfs_common::wire::backup::{BackupPlan, BackupRecord, Coverage};
+use dfs_common::wire::keys::{Destruction, KEK_VERSIONS_MAX, KeyResponse, Master, Progress, VolumeKeyStatus};
 use dfs_common::wire::members::{MemberKey, Provider};
+use dfs_common::wire::meta::UpdateId;
 use dfs_common::{CertificateIssue, KekVersion, NodeName, PrincipalName, Result, Timestamp, VolumeId};
 use dfs_crypto::passphrase::PassphraseHash;
 use dfs_crypto::{Kek, Keks, MasterKey, VolumeKey};
@@ -15,6 +17,9 @@ use crate::error::KeyError;
 
 /// The keys of this many volumes and all versions of one fit into a command.
 pub(crate) const VOLUMES_MAX: usize = 4_096;
+
+/// Answers that are remembered. One request may rotate every volume, and each of those has one.
+const ANSWERS_MAX: usize = 2 * VOLUMES_MAX;
 
 /// Versions that daily changes leave free for rotations.
 const VERSIONS_SPARE: usize = 64;
@@ -31,6 +36,15 @@ pub(crate) struct Vault {
     pub(crate) volumes: BTreeMap<VolumeId, Volume>,
     pub(crate) members: BTreeMap<NodeName, Member>,
     pub(crate) provider: Option<Provider>,
+    /// Sealed, since they may contain passwords. Empty: the defaults.
+    pub(crate) provider_options: Vec<u8>,
+    /// Those that administrators have made, by their places.
+    pub(crate) backups: BTreeMap<String, BackupRecord>,
+    pub(crate) backup_plan: Option<BackupPlan>,
+    /// Versions that were handed out and are gone, for as long as files may need them.
+    pub(crate) lost: BTreeMap<VolumeId, BTreeSet<KekVersion>>,
+    /// The answers to the last updates, oldest first.
+    pub(crate) answers: VecDeque<(UpdateId, KeyResponse)>,
 }
 
 /// What is known about the owner of a name in certificates.
@@ -95,6 +109,23 @@ pub(crate) enum Change {
     Member(NodeName, Member),
     /// A subject names a user only at one issuer, so another issuer ends all subjects.
     Provider(Option<Provider>),
+    Several(Vec<Change>),
+    Answered(UpdateId, KeyResponse),
+    ProviderOptions(Vec<u8>),
+    /// `None` forgets the backup at this place.
+    Backup(String, Option<BackupRecord>),
+    BackupPlan(Option<BackupPlan>),
+    Lost(VolumeId, BTreeSet<KekVersion>),
+}
+
+impl Command {
+    /// Both take effect, or neither.
+    pub(crate) fn and(self, change: Change) -> Self {
+        Self {
+            change: Change::Several(vec![self.change, change]),
+            ..self
+        }
+    }
 }
 
 impl Vault {
@@ -104,7 +135,12 @@ impl Vault {
             return false;
         }
         self.revision += 1;
-        match command.change {
+        self.carry_out(command.change);
+        true
+    }
+
+    pub(crate) fn carry_out(&mut self, change: Change) {
+        match change {
             Change::Volume(id, volume) => drop(self.volumes.insert(id, volume)),
             Change::Rekey {
                 master,
@@ -124,8 +160,61 @@ impl Vault {
                     self.members.values_mut().for_each(|member| member.subject = None);
                 }
             }
+            Change::Several(all) => all.into_iter().for_each(|change| self.carry_out(change)),
+            Change::Answered(id, answer) => {
+                self.answers.push_back((id, answer));
+                self.answers.drain(..self.answers.len().saturating_sub(ANSWERS_MAX));
+            }
+            Change::ProviderOptions(options) => self.provider_options = options,
+            Change::Backup(place, Some(record)) => drop(self.backups.insert(place, record)),
+            Change::Backup(place, None) => drop(self.backups.remove(&place)),
+            Change::BackupPlan(plan) => self.backup_plan = plan,
+            Change::Lost(id, versions) if versions.is_empty() => drop(self.lost.remove(&id)),
+            Change::Lost(id, versions) => drop(self.lost.insert(id, versions)),
         }
-        true
+    }
+
+    /// The changes that build this vault from an empty one, apart from master key and answers.
+    pub(crate) fn as_changes(&self) -> impl Iterator<Item = Change> {
+        let volumes = self
+            .volumes
+            .iter()
+            .map(|(&id, volume)| Change::Volume(id, volume.clone()));
+        let members = self
+            .members
+            .iter()
+            .map(|(&name, member)| Change::Member(name, member.clone()));
+        let backups = self
+            .backups
+            .iter()
+            .map(|(place, it)| Change::Backup(place.clone(), Some(it.clone())));
+        let lost = self
+            .lost
+            .iter()
+            .map(|(&id, versions)| Change::Lost(id, versions.clone()));
+        let settings = [
+            Change::Provider(self.provider.clone()),
+            Change::ProviderOptions(self.provider_options.clone()),
+            Change::BackupPlan(self.backup_plan.clone()),
+        ];
+        settings
+            .into_iter()
+            .chain(volumes)
+            .chain(members)
+            .chain(backups)
+            .chain(lost)
+    }
+
+    pub(crate) fn answer(&self, id: UpdateId) -> Option<KeyResponse> {
+        let found = self.answers.iter().rev().find(|(known, _)| *known == id);
+        found.map(|(_, answer)| answer.clone())
+    }
+
+    pub(crate) fn coverage(&self) -> Coverage {
+        self.volumes
+            .iter()
+            .map(|(&id, volume)| (id, volume.current()))
+            .collect()
     }
 
     pub(crate) const fn command(&self, change: Change) -> Command {
@@ -159,8 +248,21 @@ impl Vault {
 
     /// The volume, or a new one with its first version.
     pub(crate) fn volume(&self, id: VolumeId, master: &MasterKey, now: Timestamp) -> Result<Volume> {
-        if let Some(known) = self.volumes.get(&id) {
-            return Ok(known.clone());
+        self.volume_from(KekVersion::FILES_KEY, (id, master), now)
+    }
+
+    /// The same, with a version that is at least `least`.
+    pub(crate) fn volume_from(
+        &self,
+        least: KekVersion,
+        (id, master): (VolumeId, &MasterKey),
+        now: Timestamp,
+    ) -> Result<Volume> {
+        if let Some(mut known) = self.volumes.get(&id).cloned() {
+            if known.current() < least {
+                known.begin_from(least, (id, master), now)?;
+            }
+            return Ok(known);
         }
         if self.volumes.len() >= VOLUMES_MAX {
             return Err(KeyError::TooManyVolumes.into());
@@ -173,7 +275,7 @@ impl Vault {
             retired_by: None,
             destroyed: None,
         };
-        volume.begin_version(id, master, now)?;
+        volume.begin_from(least, (id, master), now)?;
         Ok(volume)
     }
 

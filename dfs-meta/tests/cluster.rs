@@ -164,7 +164,16 @@ impl User {
     }
 
     async fn open_session(&self) -> SessionId {
-        match self.ask(&MetaRequest::OpenSession { label: "test".into() }).await {
+        match self
+            .ask(
+                &dfs_common::wire::meta::Update::OpenSession {
+                    label: "test".into(),
+                    token: None,
+                }
+                .once(),
+            )
+            .await
+        {
             MetaResponse::SessionOpened { session, .. } => session,
             other => panic!("{other:?}"),
         }
@@ -405,7 +414,11 @@ async fn strangers_and_wrong_starts_are_refused() {
         other => panic!("{other:?}"),
     };
     let node = cluster.user(StorageId(1).into()).await;
-    let open = MetaRequest::OpenSession { label: String::new() };
+    let open = dfs_common::wire::meta::Update::OpenSession {
+        label: String::new(),
+        token: None,
+    }
+    .once();
     assert!(refused(node.ask(&open).await).contains("storage-1"));
     let client = cluster.user(NodeName::new(Role::Client, 1)).await;
     let consensus = MetaRequest::Consensus {

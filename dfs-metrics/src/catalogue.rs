@@ -223,6 +223,17 @@ singles! {
         ChainsSyncing = "dfs_chains_syncing", None, Gauge, META,
             "Chains that copy to a member that is out of sync. Only at the leader.";
         ExpiringCertificates = "dfs_expiring_certificates", None, Gauge, META, "Certificates in use that have less than a third of their term left. Only at the leader.";
+        KeyServers = "dfs_key_servers", None, Gauge, META, "Key servers. Only at the leader.";
+        KeyServersDown = "dfs_key_servers_down", None, Gauge, META,
+            "Key servers that do not report, or run outside their group. Only at the leader.";
+        KeysAvailable = "dfs_keys_available", None, Gauge, META,
+            "1 if a key server hands out keys. Only at the leader.";
+        KeyWrappersFailed = "dfs_key_wrappers_failed", None, Gauge, META,
+            "Key servers that cannot use their HSM or other wrapper. Only at the leader.";
+        VolumesWithoutKeyBackup = "dfs_volumes_without_key_backup", None, Gauge, META,
+            "Volumes whose present key is in no backup, although there are backups. Only at the leader.";
+        FilesWithoutKey = "dfs_files_without_key", None, Gauge, META,
+            "Files whose key no key server has. Only at the leader.";
         Sessions = "dfs_sessions", None, Gauge, META, "Sessions of mounts. Only at the leader.";
         LeasedInodes = "dfs_leased_inodes", None, Gauge, META, "Inodes that mounts may cache. Only at the leader.";
         Inodes = "dfs_inodes", None, Gauge, META, "Files, directories and links. Only at the leader.";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::Protocols;
-use dfs_common::wire::members::Revoked;
+use dfs_common::wire::members::{Addresses, Revoked};
 use dfs_common::{CertificateIssue, Incarnation, NodeName, Timestamp};
 use dfs_crypto::{Credentials, PeerIdentity};
 use parking_lot::Mutex;
@@ -136,6 +136,22 @@ impl Endpoint {
         for (&name, &issue) in revoked {
             self.require(name, issue);
         }
+    }
+
+    /// Why the server of this name, or else a stranger at its address, was refused just now.
+    #[must_use]
+    pub fn refusal_of(&self, name: NodeName, address: SocketAddr) -> Option<String> {
+        self.inner.local.refusals.of(name, address)
+    }
+
+    /// Takes the addresses of the key servers that have moved. Every call to them tries those.
+    pub fn hear_key_servers(&self, moved: &Addresses) {
+        self.inner.local.key_servers.lock().clone_from(moved);
+    }
+
+    #[must_use]
+    pub fn key_servers(&self) -> Addresses {
+        self.inner.local.key_servers.lock().clone()
     }
 
     /// Takes the time of the metadata group, by which the certificates of peers expire.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use dfs_common::wire::Lane;
 use dfs_common::wire::keys::KeyResponse;
+use dfs_common::wire::members::Addresses;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, RetryClass, Role};
 use parking_lot::Mutex;
@@ -72,6 +73,8 @@ pub struct GroupLeader {
     endpoint: Endpoint,
     role: Role,
     servers: Mutex<Servers<()>>,
+    /// The moves of key servers that `servers` knows.
+    moved: Mutex<Addresses>,
 }
 
 impl GroupLeader {
@@ -82,6 +85,7 @@ impl GroupLeader {
             endpoint,
             role,
             servers: Mutex::new(servers),
+            moved: Mutex::default(),
         })
     }
 
@@ -96,12 +100,27 @@ impl GroupLeader {
 
     /// Where each server is, as far as that is known.
     pub fn addresses(&self) -> Vec<(MetaId, SocketAddr)> {
+        self.follow_moves();
         self.servers.lock().iter().map(Server::target).collect()
     }
 
-    /// Where the configuration has that server.
+    /// The same for one server.
     pub fn address(&self, id: MetaId) -> Option<SocketAddr> {
-        self.servers.lock().configured().get(&id).copied()
+        let found = self.addresses().into_iter().find(|(other, _)| *other == id);
+        found.map(|(_, address)| address)
+    }
+
+    /// Prefers the new address of a key server that has moved.
+    fn follow_moves(&self) {
+        if self.role != Role::Keys {
+            return;
+        }
+        let mut moved = self.moved.lock();
+        for (id, address) in self.endpoint.key_servers() {
+            if moved.insert(id, address) != Some(address) {
+                self.servers.lock().learn(id, address, |()| true);
+            }
+        }
     }
 
     /// Asks one server once, whether it leads or not. A failure in the response becomes an error.
@@ -113,7 +132,14 @@ impl GroupLeader {
     ) -> Result<A> {
         let name = NodeName::new(self.role, id.0);
         let peer = self.endpoint.peer(name, self.address(id).ok_or(NoLeader(name))?);
-        let (answer, _): (A, _) = peer.call(Lane::Control, request, &[], time).await?;
+        let answer = peer.call(Lane::Control, request, &[], time).await;
+        let (answer, _): (A, _) = answer.inspect_err(|_| {
+            let mut servers = self.servers.lock();
+            servers
+                .iter_mut()
+                .filter(|server| server.id == id)
+                .for_each(Server::failed);
+        })?;
         answer
             .hint()
             .map_or_else(|answer| answer, |_| Err(NoLeader(name).into()))
@@ -129,6 +155,7 @@ impl GroupLeader {
         let mut attempt = FIRST_ATTEMPT;
         let (mut from_server, mut refusal): (Option<Error>, Option<Error>) = (None, None);
         loop {
+            self.follow_moves();
             let mut refusals = 0;
             for _ in 0..count {
                 let (at, (id, address)) = {

@@ -21,6 +21,7 @@ mod liveness;
 mod local;
 mod pacing;
 pub mod peer;
+mod refusals;
 mod renewal;
 mod server;
 mod shares;

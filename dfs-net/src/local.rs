@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use dfs_common::wire::members::Addresses;
 use dfs_common::wire::{ALPN, Introduction, Protocols};
 use dfs_common::{ClusterId, Incarnation, NodeName, Role};
 use dfs_crypto::Credentials;
@@ -15,6 +16,7 @@ use quinn::{ClientConfig, Runtime, ServerConfig, TokioRuntime};
 use crate::error::NetError;
 use crate::initials::Sieved;
 use crate::liveness::greeting::WatchSecret;
+use crate::refusals::Refusals;
 use crate::transport::{self, Transports};
 use crate::validity::Valid;
 
@@ -29,6 +31,9 @@ pub(crate) struct Local {
     pub(crate) address: SocketAddr,
     pub(crate) watch_secret: Arc<WatchSecret>,
     pub(crate) valid: Valid,
+    /// Key servers that have moved, as the metadata group has told this process.
+    pub(crate) key_servers: Mutex<Addresses>,
+    pub(crate) refusals: Refusals,
     transports: Transports,
     pub(crate) presented: Mutex<Presented>,
 }
@@ -87,6 +92,8 @@ impl Local {
             address,
             watch_secret: Arc::new(WatchSecret::draw()?),
             valid: Valid::default(),
+            key_servers: Mutex::default(),
+            refusals: Refusals::default(),
             transports: Transports::new(),
             presented,
         })

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::keys::{KeyRequest, KeyResponse};
-use dfs_common::wire::members::MemberRequest;
+
 use dfs_common::{ErrorCode, MetaId, Result, RetryClass, Role};
 use dfs_crypto::Credentials;
 use dfs_crypto::term::Term;
@@ -36,7 +36,7 @@ type Servers = Vec<(MetaId, SocketAddr)>;
 pub async fn renew(endpoint: &Endpoint, servers: impl Iterator<Item = (MetaId, SocketAddr)>) -> Result<Credentials> {
     let service = GroupLeader::new(endpoint.clone(), Role::Keys, servers).ok_or(ErrorCode::NotSupported)?;
     let present = endpoint.credentials();
-    let request = KeyRequest::Member(MemberRequest::Renew(present.member_key()?));
+    let request = KeyRequest::Renew(present.member_key()?);
     let KeyResponse::Certificate(certificate) = service.ask(&request, Instant::now() + DEADLINE).await? else {
         return Err(ErrorCode::BadMessage.into());
     };

@@ -13,7 +13,7 @@ use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::wire::members::{GuestRequest, GuestResponse};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Hello, Lane};
-use dfs_common::{Error, ErrorCode, Reason, Role, Trace, codec};
+use dfs_common::{Error, ErrorCode, NodeName, Reason, Role, Trace, codec};
 use dfs_crypto::{PeerIdentity, identity_of};
 use dfs_metrics::Count;
 use dfs_tasks::{Span, trace};
@@ -161,7 +161,8 @@ async fn connection<S: Service>(
     (shares, guests): (&Shares, &Guests),
 ) {
     let address = incoming.remote_address();
-    let established = timeout(HANDSHAKE_TIMEOUT, establish(endpoint, incoming)).await;
+    let mut name = None;
+    let established = timeout(HANDSHAKE_TIMEOUT, establish(endpoint, incoming, &mut name)).await;
     drop(handshake);
     let (connection, caller) = match established {
         Ok(Ok((connection, Some(caller)))) => (connection, caller),
@@ -178,6 +179,9 @@ async fn connection<S: Service>(
             if let Some(reason) = reason {
                 Count::RefusedConnections.add(1);
                 warn!(%address, "refused a connection: {reason}");
+                endpoint
+                    .refusals
+                    .note(address, crate::refusals::Refusal { name, reason });
             }
             return;
         }
@@ -221,8 +225,13 @@ async fn connection<S: Service>(
 }
 
 /// Does the handshake, and checks the identity and the `Hello`. `Err(Some(reason))` is a refusal
-/// that is worth a log line, `Err(None)` a connection that merely ended.
-fn establish(endpoint: &Local, incoming: quinn::Incoming) -> BoxFuture<'_, Result<Established, Option<String>>> {
+/// that is worth a log line, `Err(None)` a connection that merely ended. `name` gets the caller's,
+/// once that is proven.
+fn establish<'a>(
+    endpoint: &'a Local,
+    incoming: quinn::Incoming,
+    name: &'a mut Option<NodeName>,
+) -> BoxFuture<'a, Result<Established, Option<String>>> {
     Box::pin(async move {
         let certificates = |error: ConnectionError| {
             refusal(&error).map(|reason| format!("its certificate is not accepted here, or it does not accept ours ({reason}); both must be of this cluster's CA"))
@@ -250,6 +259,7 @@ fn establish(endpoint: &Local, incoming: quinn::Incoming) -> BoxFuture<'_, Resul
                 ),
             ));
         }
+        *name = Some(identity.name);
         endpoint
             .valid
             .check(&identity)

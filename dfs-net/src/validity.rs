@@ -65,7 +65,7 @@ impl Valid {
         let PeerIdentity { name, issue, .. } = *identity;
         let least = self.required.borrow().get(&name).copied();
         match least.filter(|&least| issue < least) {
-            Some(least) if name.role == Role::Meta => Err(format!(
+            Some(least) if !expires(name.role) => Err(format!(
                 "another machine has taken the place of {name}: the certificate has issue {issue}, and {least} is required; stop the old machine for good"
             )),
             Some(least) => Err(format!(

@@ -3,9 +3,11 @@
 //! It has a thread of its own, and reads the recorder's shelves like any other reader. So nothing
 //! waits for a collector that is down or slow: spans that it misses are only counted.
 
-use std::io;
+mod environment;
+
 use std::time::{Duration, UNIX_EPOCH};
 
+use dfs_common::Cause;
 use dfs_common::wire::observe::{Span, SpanKind};
 use dfs_metrics::Count;
 use dfs_tasks::recorder::{self, Reason};
@@ -14,10 +16,12 @@ use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use opentelemetry_otlp::{RetryPolicy, WithExportConfig, WithHttpConfig};
 use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::resource::EnvResourceDetector;
 use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanExporter, SpanLinks};
 
-const EVERY: Duration = Duration::from_secs(1);
-const DEADLINE: Duration = Duration::from_secs(3);
+pub use environment::sampled_share;
+use environment::{Settings, variable};
+
 const ANSWER_MAX_BYTES: u64 = 64 << 10;
 
 const EXPORTED: [Reason; 3] = [Reason::Failed, Reason::Slow, Reason::Sampled];
@@ -34,41 +38,49 @@ impl HttpClient for Blocking {
     }
 }
 
-/// Exports until the process ends. `url` is the collector's, such as `http://127.0.0.1:4318`.
+/// Exports until the process ends, if `url` or the `OTEL_*` variables name a collector. `url` is
+/// like `OTEL_EXPORTER_OTLP_ENDPOINT`, such as `http://127.0.0.1:4318`.
 ///
 /// # Errors
-/// If the URL is not valid, or no thread can be started.
-pub fn export(url: &str, role: &str, node: &str) -> io::Result<()> {
-    if !url.starts_with("http://") {
-        return Err(io::Error::other(
-            "it must begin with http://; run a collector on this machine to use TLS",
-        ));
-    }
-    let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false);
+/// If a setting is not valid, or no thread can be started.
+pub fn export(url: Option<&str>, role: &str, node: &str) -> Result<(), Cause> {
+    let Some(settings) = Settings::read(url, &variable)? else {
+        return Ok(());
+    };
+    let pem = |file: &Option<String>| file.as_ref().map(|file| dfs_http::read_pem(file.as_ref())).transpose();
+    let options = dfs_http::Options {
+        authorities: pem(&settings.authorities)?,
+        identity: pem(&settings.client_certificate)?.zip(pem(&settings.client_key)?),
+        proxy: None,
+    };
+    // The library reads the variables for headers and compression.
     let mut exporter = opentelemetry_otlp::SpanExporter::builder()
         .with_http()
-        .with_http_client(Blocking(config.timeout_global(Some(DEADLINE)).build().into()))
+        .with_http_client(Blocking(dfs_http::agent(options, settings.deadline)?))
         .with_retry_policy(RetryPolicy::disabled())
-        .with_endpoint(format!("{}/v1/traces", url.trim_end_matches('/')))
-        .build()
-        .map_err(io::Error::other)?;
-    let resource = Resource::builder_empty().with_service_name(format!("dfs-{role}"));
-    exporter.set_resource(
-        &resource
-            .with_attribute(KeyValue::new("service.instance.id", node.to_owned()))
-            .build(),
-    );
+        .with_endpoint(&settings.url)
+        .build()?;
+    let resource = Resource::builder_empty()
+        .with_service_name(format!("dfs-{role}"))
+        .with_attribute(KeyValue::new("service.instance.id", node.to_owned()))
+        .with_detector(Box::new(EnvResourceDetector::new()));
+    let name = variable("OTEL_SERVICE_NAME").map(|name| KeyValue::new("service.name", name));
+    exporter.set_resource(&resource.with_attributes(name).build());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
     let thread = std::thread::Builder::new().name("dfs-otlp".into());
-    thread.spawn(move || runtime.block_on(run(exporter))).map(drop)
+    thread.spawn(move || runtime.block_on(run(exporter, &settings)))?;
+    Ok(())
 }
 
-async fn run(exporter: impl SpanExporter) {
+async fn run(exporter: impl SpanExporter, settings: &Settings) {
     let (mut after, mut handled, mut is_failing) = (0, 0, false);
     loop {
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(settings.every).await;
         let kept = recorder::count(&EXPORTED);
-        while let page @ [.., last] = &recorder::spans(&EXPORTED, after, |_| true)[..] {
+        while let Some(page @ [.., last]) = recorder::spans(&EXPORTED, after, |_| true)
+            .chunks(settings.batch)
+            .next()
+        {
             (after, handled) = (last.number, handled + page.len() as u64);
             let sent = exporter.export(page.iter().map(convert).collect()).await;
             if let Err(error) = &sent {

@@ -11,6 +11,7 @@ use std::process::{Child, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use dfs_common::Role;
 use tempfile::TempDir;
 
 use crate::hosts::{Hosts, address};
@@ -30,7 +31,7 @@ const MOUNT_BOUND: Duration = Duration::from_mins(1);
 #[derive(Debug)]
 pub struct Server {
     pub name: String,
-    pub is_meta: bool,
+    pub role: Role,
     /// Number of the host that it runs on.
     pub host: usize,
     directory: PathBuf,
@@ -83,8 +84,8 @@ pub struct HostCluster {
 }
 
 impl HostCluster {
-    /// Three metadata servers, three storage nodes, and `mounts` mounts. With `disks`, each
-    /// server's data is on a disk of its own, alternately ext4 and XFS.
+    /// Three metadata servers, storage nodes and key servers, and `mounts` mounts. With `disks`,
+    /// each server's data is on a disk of its own, alternately ext4 and XFS.
     #[must_use]
     pub fn up(mounts: usize, disks: bool) -> Self {
         Self::start_on(mounts, disks, false)
@@ -107,19 +108,21 @@ impl HostCluster {
         for number in 1..=3 {
             arguments.extend(["--meta".to_owned(), format!("{number}={}:7100", address(number))]);
             arguments.extend(["--storage".to_owned(), format!("{number}={}:7200", address(number + 3))]);
+            arguments.extend([
+                "--keys".to_owned(),
+                format!("{number}={}:7300", address(number + 6 + mounts)),
+            ]);
         }
         let _ = dfs(&arguments).expect_ok("dfs init");
-        let servers = (1..=6).map(|host| {
-            let is_meta = host <= 3;
-            let name = if is_meta {
-                format!("meta-{host}")
-            } else {
-                format!("storage-{}", host - 3)
-            };
+        let servers = (0..9).map(|index| {
+            let role = [Role::Meta, Role::Storage, Role::Keys][index / 3];
+            let name = format!("{role}-{}", index % 3 + 1);
+            // The hosts of the mounts begin at 7.
+            let host = index + 1 + if role == Role::Keys { mounts } else { 0 };
             Server {
                 directory: at.join("nodes").join(&name),
                 name,
-                is_meta,
+                role,
                 host,
                 child: None,
                 disk: None,
@@ -129,7 +132,7 @@ impl HostCluster {
         let mut cluster = Self {
             mounts: Vec::new(),
             servers: servers.collect(),
-            hosts: Hosts::new(6 + mounts),
+            hosts: Hosts::new(9 + mounts),
             _memory: memory,
             root,
         };
@@ -142,6 +145,14 @@ impl HostCluster {
                 server.disk_kind,
                 DISK_SIZE_MIB,
             ));
+            if server.role == Role::Keys {
+                // What wraps its master keys must lose power too.
+                let (data, home) = (server.data(), server.directory.display());
+                shell(&format!(
+                    "mkdir {0}/wrapping && sync -f {0} && ln -s {0}/wrapping {home}/credentials/",
+                    data.display()
+                ));
+            }
         }
         for index in 0..cluster.servers.len() {
             cluster.start(index);
@@ -219,6 +230,23 @@ impl HostCluster {
         child
     }
 
+    /// Reads every file through a new mount, which has to fetch all keys. Returns their number.
+    pub fn read_anew(&self) -> Result<usize, String> {
+        let at = self.root.path().join("anew");
+        fs::create_dir_all(&at).expect("a fresh directory");
+        let mut child = self.start_mount(0, &at);
+        let read = crate::run_in(
+            &at,
+            "find . -type f -print0 | xargs -0r cat > /dev/null; find . -type f | wc -l",
+        );
+        let _ = dfs(["umount", "--force", &at.display().to_string()]);
+        let _ = child.wait();
+        read.stdout
+            .trim()
+            .parse()
+            .map_err(|_| format!("a new mount cannot read every file:\n{}", read.stderr))
+    }
+
     #[must_use]
     pub fn mount_points(&self) -> Vec<PathBuf> {
         self.mounts.iter().map(|mount| mount.at.clone()).collect()
@@ -256,7 +284,7 @@ impl HostCluster {
         let child = self
             .hosts
             .command(server.host)
-            .args([if server.is_meta { "meta" } else { "storage" }, "--config"])
+            .args([&server.role.to_string(), "--config"])
             .arg(server.directory.join("node.toml"))
             .stdin(Stdio::null())
             .stdout(Stdio::null())

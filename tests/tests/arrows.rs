@@ -30,6 +30,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("dfs-sla", &[]),
     ("dfs-allocator", &[]),
     ("dfs-crypto", &["dfs-common"]),
+    ("dfs-http", &["dfs-common", "dfs-crypto"]),
     ("dfs-metrics", &["dfs-common"]),
     ("dfs-tasks", &["dfs-common"]),
     ("dfs-disk", &["dfs-common", "dfs-metrics"]),
@@ -42,6 +43,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         "dfs-keys",
         &[
             "dfs-common",
+            "dfs-http",
             "dfs-crypto",
             "dfs-tasks",
             "dfs-disk",
@@ -91,7 +93,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("dfs-fuse", &["dfs-common", "dfs-metrics", "dfs-tasks", "dfs-client"]),
-    ("dfs-otlp", &["dfs-common", "dfs-metrics", "dfs-tasks"]),
+    ("dfs-otlp", &["dfs-common", "dfs-http", "dfs-metrics", "dfs-tasks"]),
     ("dfs-console", &["dfs-common"]),
     (
         "dfs-cli",

@@ -81,6 +81,7 @@ const ALL: &[Long] = &[
                 "releases::",
                 "import::",
                 "kernel::",
+                "administration::",
             ];
             ignored_tests(&with(others.map(|module| ["--skip", module]).as_flattened(), more))
         },
@@ -99,6 +100,12 @@ const ALL: &[Long] = &[
             run::run(&mut testing::vectors())?;
             ignored_tests(&with(&["keys::", "members::", "peers::", "users::"], more))
         },
+    },
+    Long {
+        name: "health",
+        takes: "25 min",
+        what: "raises and clears every code of `dfs health` on real clusters",
+        run: |more| ignored_tests(&with(&["administration::"], more)),
     },
     Long {
         name: "observe",

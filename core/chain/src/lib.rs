@@ -34,7 +34,7 @@ pub use moves::{Move, SPARE_AFTER_MS, plan_moves, plan_rotation};
 pub use next::next_chain;
 pub use plan::plan_chains;
 pub use reports::complete_reports;
-pub use servers::{check_place, move_meta};
+pub use servers::{check_issue, check_place, move_meta};
 pub use table::table_markdown;
 pub use way_out::{Heir, WayOut, way_out};
 

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use dfs_common::{ErrorCode, MetaId, MetaPlace, NodeName, Reason, Result, RoutingTable};
+use dfs_common::{CertificateIssue, ErrorCode, MetaId, MetaPlace, NodeName, Reason, Result, RoutingTable};
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -34,11 +34,9 @@ impl Reason for Refusal {
 /// # Errors
 /// See [`check_place`].
 pub fn move_meta(routing: &mut RoutingTable, server: MetaId, place: MetaPlace) -> Result<bool> {
-    check_place(routing, server, place)?;
+    check_place(routing, server.into(), place, [])?;
     let before = routing.moved.get(&server).copied();
-    if before.is_some_and(|before| before.issue > place.issue) {
-        return Err(Refusal::Replaced(server.into()).into());
-    }
+    check_issue(server.into(), before.map(|it| it.issue).unwrap_or_default(), place)?;
     if before == Some(place) {
         return Ok(false);
     }
@@ -48,10 +46,23 @@ pub fn move_meta(routing: &mut RoutingTable, server: MetaId, place: MetaPlace) -
 }
 
 /// # Errors
+/// `Busy` if the place is that of a machine that has been replaced since.
+pub fn check_issue(name: NodeName, required: CertificateIssue, place: MetaPlace) -> Result<()> {
+    if required > place.issue {
+        return Err(Refusal::Replaced(name).into());
+    }
+    Ok(())
+}
+
+/// # Errors
 /// `InvalidArgument` for an address that others cannot reach, or that belongs to another server in
-/// the table.
-pub fn check_place(routing: &RoutingTable, server: MetaId, place: MetaPlace) -> Result<()> {
-    let name = NodeName::from(server);
+/// the table or among `more`.
+pub fn check_place(
+    routing: &RoutingTable,
+    name: NodeName,
+    place: MetaPlace,
+    more: impl IntoIterator<Item = (NodeName, SocketAddr)>,
+) -> Result<()> {
     let address = place.address;
     if address.port() == 0 || address.ip().is_unspecified() || address.ip().is_multicast() {
         return Err(Refusal::Unreachable { name, address }.into());
@@ -60,8 +71,10 @@ pub fn check_place(routing: &RoutingTable, server: MetaId, place: MetaPlace) -> 
     let moved = routing.moved.iter().map(|(id, place)| (id, &place.address));
     let other = configured
         .chain(moved)
-        .find(|&(&id, &at)| id != server && at == address)
-        .map(|(&id, _)| NodeName::from(id));
+        .map(|(&id, &at)| (NodeName::from(id), at))
+        .chain(more)
+        .find(|&(other, at)| other != name && at == address)
+        .map(|(other, _)| other);
     let node = routing.nodes.values().find(|node| node.address == address);
     match other.or(node.map(|node| NodeName::from(node.id))) {
         Some(owner) => Err(Refusal::Taken { name, address, owner }.into()),

@@ -10,7 +10,9 @@ pub const fn advice(code: ErrorCode) -> &'static str {
     use ErrorCode as E;
     match code {
         E::NoSpace => "remove files, empty the trash or add a node; `dfs status` shows which disk is full",
-        E::QuotaExceeded => "remove files, or raise the limit: `dfs volume show PATH`, `dfs quota list PATH`",
+        E::QuotaExceeded => {
+            "remove files, empty the trash (`dfs trash list PATH`), or raise the limit: `dfs volume show PATH`, `dfs quota list PATH`"
+        }
         E::NameTooLong => "use a name of at most 255 bytes",
         E::AccessDenied | E::NotPermitted | E::NoCapability => "`dfs acl explain PATH --as USER` names the rule",
         E::Unauthorized => {

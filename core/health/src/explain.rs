@@ -209,7 +209,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     entry(
         HealthCode::MetaNearlyFull,
         Health::Degraded,
-        "The disk of a metadata server is nearly full",
+        "The disk of a metadata or key server is nearly full",
         [
             "Other programs have filled it, or the file system has more names than the disk has room for.",
             "When it is full and this server leads, nothing new can be created. Reading and removing still work.",
@@ -271,9 +271,9 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     entry(
         HealthCode::OldAddress,
         Health::Ok,
-        "A configuration names an address that a metadata server has left",
+        "A configuration names an address that a metadata or key server has left",
         [
-            "`dfs meta move` gave the server another address after this process was started.",
+            "`dfs meta move` or `dfs keys move` gave the server another address after this process was started.",
             "None now. If all addresses in that file are old, the process does not find the cluster at its next \
              start.",
             "Change the address in its `node.toml` or `cluster.toml`.",
@@ -295,22 +295,25 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         Health::Failed,
         "No key server hands out keys",
         [
-            "Fewer than two of three key servers run, or none of them can open the master key.",
+            "Fewer than two of three key servers run, those that run lack changes of the group, or none of \
+             them can open the master key.",
             "Mounts go on with the keys that they have. A new mount, and the first use of another volume, wait \
              and then fail.",
             "Run `dfs keys status`. Start the key servers. If all wrappers are lost, two custodians run `dfs keys \
-             custodians recover`.",
+             custodians recover`. If all servers are lost: `dfs keys restore`.",
         ],
     ),
     entry(
         HealthCode::KeyServerDown,
         Health::Degraded,
-        "A key server has not reported for ten seconds",
+        "A key server has not reported for five seconds, or runs outside its group",
         [
-            "Its process or its machine is down, or it cannot reach the metadata leader.",
+            "Its process or its machine is down, it cannot reach the metadata leader, or the other key \
+             servers do not reach it at the address that they know.",
             "Nothing, while two of three run. Keys that are destroyed meanwhile stay on its disk until it is \
              back.",
-            "Start it with `dfs keys --config nodes/keys-N/node.toml`.",
+            "Start it with `dfs keys --config nodes/keys-N/node.toml`. For another address: `dfs keys move`. For \
+             another machine: `dfs keys replace`.",
         ],
     ),
     entry(
@@ -356,6 +359,78 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "On that machine, `dfs cert status` shows when it expires, and `dfs cert renew` shows what is wrong.",
         ],
     ),
+    entry(
+        HealthCode::KeysLost,
+        Health::Failed,
+        "A volume has files whose key no key server has",
+        [
+            "The key servers were restored from a backup that is older than those files, or were started with \
+             empty disks.",
+            "Opening those files fails with `ENOKEY`. Other files, and new ones, are not affected. If the servers \
+             have no key of the volume at all, nothing in it can be used until `dfs keys rotate` gives it a new \
+             one.",
+            "Restore a later backup with `dfs keys restore`. If there is none, `dfs verify PATH` names the files. \
+             The finding ends when they are removed.",
+        ],
+    ),
+    entry(
+        HealthCode::KeyBackupStale,
+        Health::Degraded,
+        "No backup has the present keys",
+        [
+            "A rotation, a new volume or the daily change has begun a key version since the last backup, or a key \
+             server cannot write its automatic backup.",
+            "If all key servers are lost, so are the files that were made since. Rotations and shredding wait for \
+             the next backup.",
+            "Run `dfs keys backup FILE`. With `dfs keys backup --automatic DIR`, the key servers keep their \
+             backups current.",
+        ],
+    ),
+    entry(
+        HealthCode::NoKeyBackup,
+        Health::Ok,
+        "The keys have no backup",
+        [
+            "Nobody has run `dfs keys backup`.",
+            "If all key servers are lost, no file can be read again. Copies of their directories stop working at \
+             the next rotation.",
+            "Run `dfs keys backup --automatic DIR`, with a directory that outlasts the machines of the key \
+             servers.",
+        ],
+    ),
+    entry(
+        HealthCode::NodeLockedOut,
+        Health::Degraded,
+        "A server runs, and the metadata leader refuses it",
+        [
+            "Its certificate has expired, is revoked or is of another authority, another machine has taken its \
+             place, or it runs a version of dfs that does not fit. `dfs health detail` says which.",
+            "Those of a server that is down. Its data is intact.",
+            "Give it a new certificate (`dfs join`, or `dfs credentials renew`) or the right version, and start \
+             it again. Do not give up its data.",
+        ],
+    ),
+    entry(
+        HealthCode::NotReported,
+        Health::Degraded,
+        "A server has not reported to the new metadata leader yet",
+        [
+            "The metadata servers have just elected a leader.",
+            "None. Until the server reports, its earlier findings stay, and new ones are unknown.",
+            "Ask again. Within five seconds the server has reported, or counts as down.",
+        ],
+    ),
+    entry(
+        HealthCode::AuditShort,
+        Health::Ok,
+        "The audit trail holds fewer days than it should",
+        [
+            "The trail has reached its size, and its oldest record is younger than `dfs audit settings --days`.",
+            "Older events cannot be searched, unless they were exported.",
+            "Raise `dfs audit settings --keep`, or run `dfs audit export` regularly and lower `--days`. `dfs \
+             audit search` shows what fills the trail.",
+        ],
+    ),
 ];
 
 /// docs/HEALTH.md
@@ -395,6 +470,9 @@ and `ok` if it only needs attention in time.
 While a code is muted (`dfs health mute CODE --for 4h`), its findings change neither the exit code
 nor the health of the cluster. They are still shown. `dfs events --since 1h` lists when each finding
 was raised and cleared.
+
+A finding stays until a report disproves it. While its server is down, or has not reported to a new
+metadata leader, its text ends in \"(as last reported)\".
 ";
 
 /// Breaks text into lines of at most so many characters, but never inside a `command`.

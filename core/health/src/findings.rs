@@ -2,11 +2,12 @@
 
 use dfs_chain::{WayOut, way_out};
 use dfs_common::level::REPLICATION_TARGET;
+use dfs_common::time::readable_seconds;
 use dfs_common::units::{is_full, readable_size};
 use dfs_common::wire::health::{AsideCause, StandsAside};
-use dfs_common::wire::keys::WrapperKind;
-use dfs_common::wire::meta::{ClusterStatus, DiskRoom, MetaStatus, Panicked, StorageStatus, WrongClock};
-use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MetaId, NodeName, StorageId};
+
+use dfs_common::wire::meta::{ClusterStatus, DiskRoom, MetaStatus, Panicked, ShortTrail, StorageStatus, WrongClock};
+use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MemberState, MetaId, NodeName, StorageId};
 
 use super::finding::Finding;
 
@@ -25,6 +26,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.presence(id, node, duty);
         found.disk(id, node);
     }
+    found.locked_out(status);
     found.key_service(status);
     found.certificates(status);
     found.environment(status);
@@ -48,6 +50,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
     for chain in status.routing.chains.values() {
         found.chain(status, chain);
     }
+    found.gaps(status);
     let mut found = found.0;
     for finding in &mut found {
         finding.mute(&status.muted);
@@ -57,11 +60,60 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
 }
 
 #[derive(Default)]
-struct Findings(Vec<Finding>);
+pub(super) struct Findings(Vec<Finding>);
 
 impl Findings {
-    fn add(&mut self, code: HealthCode, subject: &str, detail: impl Into<String>, remedy: impl Into<String>) {
+    pub(super) fn add(
+        &mut self,
+        code: HealthCode,
+        subject: &str,
+        detail: impl Into<String>,
+        remedy: impl Into<String>,
+    ) {
         self.0.push(Finding::new(code, subject, detail.into(), remedy.into()));
+    }
+
+    /// A server that is refused is not down, whatever it looks like.
+    fn locked_out(&mut self, status: &ClusterStatus) {
+        for (name, reason) in &status.locked_out {
+            let subject = name.to_string();
+            self.0
+                .retain(|it| it.subject != subject || !matches!(it.code, HealthCode::NodeDown | HealthCode::MetaDown));
+            self.add(
+                HealthCode::NodeLockedOut,
+                &subject,
+                format!("{name} runs, and is locked out: {reason}"),
+                format!("its data is intact; give {name} a valid certificate and the cluster's version of dfs"),
+            );
+        }
+    }
+
+    /// What the leader does not know.
+    fn gaps(&mut self, status: &ClusterStatus) {
+        for problem in &status.unconfirmed {
+            if !self
+                .0
+                .iter()
+                .any(|it| it.code == problem.code && it.subject == problem.subject)
+            {
+                let detail = format!("{} (as last reported)", problem.detail);
+                self.add(
+                    problem.code,
+                    &problem.subject,
+                    detail,
+                    format!("dfs health explain {}", problem.code),
+                );
+            }
+        }
+        for name in &status.unheard {
+            let detail = format!("{name} has not reported to the new metadata leader yet");
+            self.add(
+                HealthCode::NotReported,
+                &name.to_string(),
+                detail,
+                "ask again in some seconds",
+            );
+        }
     }
 
     fn certificates(&mut self, status: &ClusterStatus) {
@@ -71,47 +123,6 @@ impl Findings {
                 &name.to_string(),
                 format!("the certificate of {name} is not renewed, and less than a third of its term is left"),
                 "on that machine: dfs cert status, then dfs cert renew",
-            );
-        }
-    }
-
-    fn key_service(&mut self, status: &ClusterStatus) {
-        if status.lacks_key_service {
-            let detail = "no key server hands out keys, so nobody can mount";
-            self.add(HealthCode::KeysUnavailable, "", detail, "dfs keys status");
-        }
-        for (name, report) in &status.key_servers {
-            let subject = name.to_string();
-            match report.as_ref().map(|report| &report.wrapper_fault) {
-                None => self.add(
-                    HealthCode::KeyServerDown,
-                    &subject,
-                    format!("{name} is down"),
-                    format!("start it: dfs keys --config nodes/{name}/node.toml"),
-                ),
-                Some(Some(fault)) => self.add(
-                    HealthCode::KeyWrapperFailed,
-                    &subject,
-                    format!("{name} cannot use its wrapper: {fault}"),
-                    "repair or replace the wrapper; the server tries again by itself",
-                ),
-                Some(None) => {}
-            }
-        }
-        let reports = || status.key_servers.iter().filter_map(|(_, report)| report.as_ref());
-        if reports().any(|report| report.wrapper == WrapperKind::File) {
-            self.add(
-                HealthCode::KeyServiceSoft,
-                "",
-                "key servers protect the master key with a file on their own disk, not with an HSM",
-                "give each key server a [node.wrapper]; see docs/KEYS.md",
-            );
-        } else if reports().any(|report| report.serves && !report.has_custodians) {
-            self.add(
-                HealthCode::NoCustodians,
-                "",
-                "if all HSMs are lost, all files are lost",
-                "dfs keys custodians init --to DIR",
             );
         }
     }
@@ -126,7 +137,14 @@ impl Findings {
                 format!("start it, or read its log: dfs meta --config nodes/{name}/node.toml"),
             );
         }
-        if let Some(room) = server.room.filter(DiskRoom::is_low) {
+        if let Some(room) = server.room {
+            self.room(&name, room);
+        }
+    }
+
+    /// The disk of a metadata or key server.
+    pub(super) fn room(&mut self, name: &str, room: DiskRoom) {
+        if room.is_low() {
             let consequence = if room.is_short() {
                 "; while it leads, nothing new is made"
             } else {
@@ -134,7 +152,7 @@ impl Findings {
             };
             self.add(
                 HealthCode::MetaNearlyFull,
-                &name,
+                name,
                 format!(
                     "{name}: its disk is nearly full ({} of {} free){consequence}",
                     readable_size(room.free_bytes),
@@ -282,12 +300,23 @@ impl Findings {
             );
         }
         for old in &status.old_addresses {
-            let (whose, server) = (&old.whose, NodeName::from(old.server));
+            let (whose, server) = (&old.whose, NodeName::new(old.role, old.server.0));
             self.add(
                 HealthCode::OldAddress,
                 whose,
                 format!("{whose}: its configuration names an address that {server} has left"),
                 "change that address in its configuration before its next start",
+            );
+        }
+        if let Some(ShortTrail { seconds, wanted_days }) = status.short_trail {
+            self.add(
+                HealthCode::AuditShort,
+                "",
+                format!(
+                    "the audit trail reaches back only {}, and should hold {wanted_days} days",
+                    readable_seconds(seconds)
+                ),
+                "keep more (dfs audit settings --keep SIZE), or export it regularly and lower --days",
             );
         }
         for keeper in &status.keepers {
@@ -313,20 +342,55 @@ impl Findings {
             let (consequence, remedy) = match way_out(chain) {
                 Some(out) => (
                     "it can be neither read nor written",
-                    format!("it comes back when {out}{}", trust_hint(status, &out)),
+                    format!(
+                        "it comes back when {}{}",
+                        way_back(status, &out),
+                        trust_hint(status, &out)
+                    ),
                 ),
-                None => ("writes wait", DEGRADED_REMEDY.to_owned()),
+                None => ("writes wait", degraded_remedy(status, chain)),
             };
             let detail = format!("{name}: {serving} replicas in sync, {consequence}");
             self.add(HealthCode::ChainFailed, name, detail, remedy);
         } else if serving < wanted {
             let detail = format!("{name}: {serving} of {wanted} replicas in sync");
-            self.add(HealthCode::ChainDegraded, name, detail, DEGRADED_REMEDY);
+            self.add(HealthCode::ChainDegraded, name, detail, degraded_remedy(status, chain));
         }
     }
 }
 
-const DEGRADED_REMEDY: &str = "start its nodes that are down, and wait for the resync: dfs resync status";
+/// The remedy for whatever keeps a member of the chain from serving.
+fn degraded_remedy(status: &ClusterStatus, chain: &ChainInfo) -> String {
+    let mut absent = chain
+        .members
+        .iter()
+        .filter(|member| member.state != MemberState::Serving);
+    let remedy = absent.find_map(|member| {
+        let (name, node) = (NodeName::from(member.node), status.storage.get(&member.node)?);
+        if status.locked_out.contains_key(&name) {
+            Some(format!("let {name} in again (NODE_LOCKED_OUT)"))
+        } else if node.fault.is_some() || node.aside.is_some() || !node.replaced.is_empty() {
+            Some(format!("see the finding about {name}"))
+        } else if !node.alive {
+            Some("start its nodes that are down".to_owned())
+        } else {
+            status.routing.resyncs_paused.then(|| "dfs resync resume".to_owned())
+        }
+    });
+    let first = remedy.map(|remedy| format!("{remedy}, and ")).unwrap_or_default();
+    format!("{first}wait for the resync: dfs resync status")
+}
+
+/// When a chain without a serving member comes back. It offers to give up data only if none of the
+/// nodes that have it is merely locked out.
+#[must_use]
+pub fn way_back(status: &ClusterStatus, out: &WayOut) -> String {
+    let mut last = out.last_servers.iter().map(|&node| NodeName::from(node));
+    match last.find(|name| status.locked_out.contains_key(name)) {
+        Some(name) => format!("{name} is let in again (NODE_LOCKED_OUT)"),
+        None => out.to_string(),
+    }
+}
 
 /// Suggests `dfs node trust` for last servers that are up but have condemned their stores.
 fn trust_hint(status: &ClusterStatus, out: &WayOut) -> String {

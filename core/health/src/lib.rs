@@ -7,15 +7,18 @@
 #![deny(clippy::disallowed_types)]
 
 mod advice;
+mod carried;
 mod explain;
 mod finding;
 mod findings;
+mod key_service;
 mod severity;
 #[cfg(test)]
 mod tests;
 
 pub use advice::advice;
+pub use carried::{silent_servers, unconfirmed};
 pub use explain::{Explanation, document, explain, wrap};
 pub use finding::{Finding, PROBLEMS_MAX, problems};
-pub use findings::{chain_list, findings};
+pub use findings::{chain_list, findings, way_back};
 pub use severity::Health;

@@ -1,16 +1,18 @@
 //! Each code is raised by a status and cleared by a healthy one.
 #![allow(clippy::disallowed_methods, reason = "a test compares docs/HEALTH.md with the code")]
 
-use dfs_common::Role;
+use dfs_common::wire::backup::BackupState;
 use dfs_common::wire::health::{AsideCause, Muted, StandsAside};
 use dfs_common::wire::keys::{KeyReport, WrapperKind};
 use dfs_common::wire::meta::{
-    ClusterStatus, DamageCount, DiskRoom, Keeper, MetaStatus, OldAddress, Panicked, Panics, StorageStatus, WrongClock,
+    ClusterStatus, DamageCount, DiskRoom, Keeper, MetaStatus, OldAddress, Panicked, Panics, ShortTrail, StorageStatus,
+    WrongClock,
 };
 use dfs_common::{
     ChainId, ChainInfo, ChainMember, ChainTableId, ClusterId, Duty, Epoch, HealthCode, Incarnation, InodeId,
     MemberState, MetaId, NodeInfo, NodeName, Rest, RoutingTable, Scarce, StorageId, StoreId,
 };
+use dfs_common::{Role, VolumeId};
 
 use super::*;
 
@@ -68,6 +70,11 @@ fn healthy() -> ClusterStatus {
         key_servers: Vec::new(),
         lacks_key_service: false,
         expiring: Vec::new(),
+        key_addresses: (1..=3).map(|id| (MetaId(id), address)).collect(),
+        unheard: Vec::new(),
+        locked_out: [].into(),
+        unconfirmed: Vec::new(),
+        short_trail: None,
     }
 }
 
@@ -83,6 +90,7 @@ fn states(status: &mut ClusterStatus, states: [MemberState; 3]) {
 }
 
 /// Makes the status one with a finding of this code.
+#[expect(clippy::too_many_lines, reason = "one arm for each code")]
 fn break_it(status: &mut ClusterStatus, code: HealthCode) {
     use MemberState::{Offline, Serving, Syncing};
     let aside = |cause| {
@@ -140,6 +148,7 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         HealthCode::OldAddress => status.old_addresses.push(OldAddress {
             whose,
             server: MetaId(1),
+            role: Role::Meta,
         }),
         HealthCode::RemovedFilesOpen => status.keepers.push(Keeper {
             whose,
@@ -151,6 +160,22 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         HealthCode::KeyServiceSoft => key_server(status).wrapper = WrapperKind::File,
         HealthCode::CertExpires => status.expiring = vec![dfs_common::NodeName::new(dfs_common::Role::Client, 2)],
         HealthCode::NoCustodians => key_server(status).has_custodians = false,
+        HealthCode::KeysLost => key_server(status).lost = Some([(VolumeId(1), Some(7))].into()),
+        HealthCode::KeyBackupStale => key_server(status).backups.uncovered = [VolumeId(1)].into(),
+        HealthCode::NoKeyBackup => key_server(status).backups = BackupState::default(),
+        HealthCode::NodeLockedOut => {
+            node(status).alive = false;
+            status
+                .locked_out
+                .insert(StorageId(2).into(), "its certificate has expired".into());
+        }
+        HealthCode::NotReported => status.unheard.push(StorageId(2).into()),
+        HealthCode::AuditShort => {
+            status.short_trail = Some(ShortTrail {
+                seconds: 7_200,
+                wanted_days: 30,
+            });
+        }
     }
 }
 
@@ -162,6 +187,23 @@ fn key_server(status: &mut ClusterStatus) -> &mut KeyReport {
         wrapper_fault: None,
         serves: true,
         has_custodians: true,
+        leads: true,
+        address: "127.0.0.1:1".parse().unwrap(),
+        log_index: Some(1),
+        is_behind: false,
+        unreached: [].into(),
+        room: DiskRoom {
+            total_bytes: 1 << 30,
+            free_bytes: 1 << 30,
+            kept_bytes: 1 << 20,
+        },
+        port_taken: false,
+        panics: None,
+        backups: BackupState {
+            is_automatic: true,
+            ..BackupState::default()
+        },
+        lost: Some([].into()),
     })
 }
 
@@ -181,6 +223,55 @@ fn every_code_is_raised_and_cleared_and_has_a_remedy() {
         assert!(!finding.detail.is_empty() && !finding.remedy.is_empty(), "{finding:?}");
         assert!(finding.detail.contains(&finding.subject), "{finding:?}");
     }
+}
+
+#[test]
+fn a_finding_stays_until_a_report_disproves_it() {
+    use HealthCode as C;
+    let carried = |mut status: ClusterStatus, code, led_ms| {
+        let mut before = healthy();
+        break_it(&mut before, code);
+        status.unconfirmed = unconfirmed(&status, problems(&findings(&before)).into_iter(), led_ms);
+        findings(&status).iter().any(|finding| finding.code == code)
+    };
+    let (mut elected, mut down, mut reported) = (healthy(), healthy(), healthy());
+    elected.unheard = vec![StorageId(2).into(), MetaId(3).into(), NodeName::new(Role::Keys, 1)];
+    node(&mut down).alive = false;
+    down.meta.get_mut(&MetaId(3)).unwrap().alive = false;
+    down.key_servers = vec![(NodeName::new(Role::Keys, 1), None)];
+    key_server(&mut reported);
+    for code in [
+        C::DataLost,
+        C::DataDamaged,
+        C::DiskCondemned,
+        C::DiskReplaced,
+        C::StorageFull,
+        C::MetaNearlyFull,
+        C::KeysUnavailable,
+        C::KeysLost,
+        C::KeyBackupStale,
+        C::KeyWrapperFailed,
+    ] {
+        assert!(carried(elected.clone(), code, 100), "{code} after an election");
+        assert!(carried(down.clone(), code, 60_000), "{code} while its server is down");
+        assert!(!carried(reported.clone(), code, 100), "{code} after a report");
+    }
+    assert!(carried(healthy(), C::ClockSkew, 100) && !carried(healthy(), C::ClockSkew, 60_000));
+}
+
+#[test]
+fn no_data_is_given_up_for_a_node_that_is_only_locked_out() {
+    use MemberState::{LastServer, Waiting};
+    let mut status = healthy();
+    states(&mut status, [LastServer, LastServer, Waiting]);
+    break_it(&mut status, HealthCode::NodeLockedOut);
+    let found = findings(&status);
+    assert_eq!(found.len(), 2, "{found:?}");
+    assert!(
+        found
+            .iter()
+            .all(|it| it.remedy.contains("storage-2") && !it.remedy.contains("accept-data-loss"))
+    );
 }
 
 #[test]

@@ -189,6 +189,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         Outcome::SessionOpened(_)
         | Outcome::Administered(Ok(()))
         | Outcome::UserAdded(Ok(_))
+        | Outcome::Revoked(_)
         | Outcome::TokenIssued(Ok(_)) => None,
         _ => return Vec::new(),
     };
@@ -229,6 +230,11 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             let detail = format!("meta-{server} to {}, issue {}", place.address, place.issue);
             ("move-meta", None, detail)
         }
+        CommandKind::MoveKeys { server, place } => {
+            let detail = format!("keys-{server} to {}, issue {}", place.address, place.issue);
+            ("move-keys", None, detail)
+        }
+        CommandKind::SetAuditDays(days) => ("set-audit", None, format!("should reach back {days} days")),
         CommandKind::IssueToken { id, request, .. } => {
             let holder = request.holder.as_ref().map_or("the asker", PrincipalName::as_str);
             let detail = format!("{id}: {} for {holder}, {} s", request.permissions, request.seconds);
@@ -304,6 +310,7 @@ fn of_keys(event: &KeyEvent) -> (&'static str, Option<InodeId>, String) {
             ("destroy-keys", None, detail)
         }
         KeyEvent::SetCustodians => ("set-custodians", None, String::new()),
+        KeyEvent::Backup(what) => ("back-up-keys", None, what.clone()),
         KeyEvent::Recover => ("recover-keys", None, String::new()),
         KeyEvent::Member(MemberEvent::Renew) => ("renew-certificate", None, String::new()),
         KeyEvent::Member(MemberEvent::Invite(name)) => ("invite", None, name.to_string()),

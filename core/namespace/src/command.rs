@@ -4,9 +4,9 @@
 pub use dfs_chain::ClusterEvent;
 use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
-use dfs_common::wire::keys::{KeyEvent, KeyReplacement};
+use dfs_common::wire::keys::{KeyEvent, KeyReplacement, LogMark};
 use dfs_common::wire::members::MemberKey;
-use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, HeldChange, NodeAction, Reservation};
+use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, HeldChange, NodeAction, Reservation, UpdateId};
 use dfs_common::wire::namespace::{Attributes, NamespaceChange};
 use dfs_common::{
     ChunkId, Error, ErrorCode, HealthCode, Hold, HoldEpoch, InodeId, KekVersion, Level, MetaId, MetaPlace, NodeName,
@@ -173,6 +173,18 @@ pub enum CommandKind {
     HeldChanges(Vec<HeldChange>),
     /// A change of the namespace. Its answer is remembered under (session, sequence).
     CheckedChange(ChangeRequest),
+    /// Like `By`, for a request that may arrive again. Only its first copy is carried out.
+    Once {
+        id: UpdateId,
+        asker: NodeName,
+        command: Box<CommandKind>,
+    },
+    /// Like `MoveMeta`, for a key server.
+    MoveKeys {
+        server: MetaId,
+        place: MetaPlace,
+    },
+    SetAuditDays(u32),
 }
 
 /// Somebody has read a file, or has got the means to, for the audit trail.
@@ -200,6 +212,13 @@ pub enum KeyCommand {
     Replace(Vec<KeyReplacement>),
     /// From now on the key service signs tokens, with this key.
     SetTokenKey(MemberKey),
+    /// Files may get keys that this version wraps. The highest one is kept.
+    Issued {
+        volume: VolumeId,
+        version: KekVersion,
+    },
+    /// How far the log of the key servers is committed. It falls after a restore.
+    Committed(LogMark),
 }
 
 /// A request that the leader has refused, for the audit trail.
@@ -218,32 +237,10 @@ pub struct Denial {
 }
 
 impl CommandKind {
-    /// Whether the audit trail records who asked for it. Changes of the namespace name a session,
-    /// whose owner is known.
+    /// Whether the audit trail records who has caused it, although it is no request of its own.
     #[must_use]
     pub const fn needs_asker(&self) -> bool {
-        matches!(
-            self,
-            Self::OpenSession { .. }
-                | Self::OpenUserSession { .. }
-                | Self::EndSessions { .. }
-                | Self::ResolveConflict { .. }
-                | Self::Administer { .. }
-                | Self::PauseResyncs(_)
-                | Self::SetWriteFloor(_)
-                | Self::MoveMeta { .. }
-                | Self::EmptyTrash(_)
-                | Self::AddUser { .. }
-                | Self::SetUser { .. }
-                | Self::SetAudit(_)
-                | Self::IssueToken { .. }
-                | Self::RevokeToken { .. }
-                | Self::Revoke(_)
-                | Self::SetVolume { .. }
-                | Self::ChangeVolume { .. }
-                | Self::ChangePrincipals { .. }
-                | Self::Health(HealthCommand::Mute { .. })
-        )
+        matches!(self, Self::EndSessions { .. })
     }
 }
 
@@ -255,7 +252,8 @@ pub enum HealthCommand {
     Mute { code: HealthCode, seconds: u32 },
 }
 
-/// The result of a command; the same bytes on every server.
+/// The result of a command; the same bytes on every server. That of a [`CommandKind::Once`] is
+/// stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     SessionOpened(SessionId),
@@ -276,10 +274,12 @@ pub enum Outcome {
     /// cannot be held.
     Held(Vec<Attributes>),
     /// The token, and the user who gives it.
-    TokenIssued(Result<(Token, User), Error>),
+    TokenIssued(Result<(TokenId, Token, User), Error>),
     Allowed(Result<u64, Error>),
     UserAdded(Result<UserId, Error>),
     /// The command has done a part of its list, and lets other commands run. When it is proposed
     /// again, it skips that part.
     Paused,
+    /// Certificates are revoked. Sessions from this one on were opened afterwards.
+    Revoked(SessionId),
 }

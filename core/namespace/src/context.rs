@@ -15,6 +15,8 @@ pub struct Context<'a> {
     pub hold: Option<HoldEpoch>,
     /// The change was made under a hold that has ended, and its premise is still true.
     pub(crate) is_late: bool,
+    /// A removed directory stays in the trash for as long as its entries do.
+    pub(crate) keeps_paths: bool,
     /// The inode number that the mount has already shown for the new inode.
     pub inode: Option<InodeId>,
     pub caller: Caller,

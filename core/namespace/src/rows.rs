@@ -121,6 +121,15 @@ pub struct TrashRow {
     pub removed_by_uid: u32,
 }
 
+/// A directory from which something went to the trash, or that is there itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TrashParentRow {
+    /// When the last of its entries leaves the trash.
+    pub(crate) until: Timestamp,
+    /// The name that it had. `None`: it is not removed.
+    pub(crate) name: Option<ValidName>,
+}
+
 /// The epoch of a session's holds, and its reserved inode numbers. The session holds all inodes
 /// that name its present epoch, so raising the epoch releases them all at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use dfs_common::wire::namespace::{Attributes, Caller, FileKind};
 use dfs_common::{ErrorCode, Hold, InodeId, SessionId, Timestamp, TrashId, TrashTime, ValidName};
 
 use super::locked;
-use super::rows::{Body, Counters, DentryRow, HoldRow, InodeRow, OrphanRow, TrashRow};
+use super::rows::{Body, Counters, DentryRow, HoldRow, InodeRow, OrphanRow, TrashParentRow, TrashRow};
 use crate::context::Context;
 use crate::name_hash::NameHash;
 use crate::obstacle::{Growing, Obstacle, OpError, OpResult};
@@ -137,6 +137,9 @@ pub(crate) fn forget_inode<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: I
         for (key, _) in rows.scan(&from, &to, usize::MAX)? {
             rows.delete(key);
         }
+    }
+    if row.as_ref().is_some_and(InodeRow::is_directory) && rows.get(&keys::trash_parent(inode))?.is_some() {
+        rows.delete(keys::trash_parent(inode));
     }
     // The list of a directory stays, since what has moved out of it may have inherited the list.
     if row.is_some_and(|row| row.guard == Some(inode) && !row.is_directory()) {
@@ -332,17 +335,16 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
             return Ok(row.nlink);
         }
         self.counters.inodes -= 1;
-        // A volume ends with its directory.
-        let is_volume = row.is_directory() && row.volume != self.directory(last.directory)?.volume;
-        let is_kept = !last.keep.is_off() && !is_volume;
+        let until = self.trash_until(last, inode, &row)?;
+        let is_kept = until.is_some();
         if !is_kept && !matches!(row.body, Body::Regular { .. }) {
             forget_inode(self.rows, inode)?;
             return Ok(0);
         }
         row.touch_ctime(self.now());
         self.put_inode(inode, &row)?;
-        if is_kept {
-            self.put_trash(inode, last)?;
+        if let Some(until) = until {
+            self.put_trash(TrashId { until, inode }, last, &row)?;
         } else {
             self.put_orphan(inode, Unnamed::Removed)?;
         }
@@ -360,14 +362,39 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
         Ok(())
     }
 
-    /// Records where the inode was.
-    fn put_trash(&mut self, inode: InodeId, last: LastName<'_>) -> OpResult<()> {
-        let removed_at = self.now();
+    /// How long an inode that loses its last name stays in the trash. `None`: not at all.
+    fn trash_until(&self, last: LastName<'_>, inode: InodeId, row: &InodeRow) -> OpResult<Option<Timestamp>> {
         let nanos = i64::from(last.keep.seconds) * 1_000_000_000;
-        let id = TrashId {
-            until: Timestamp::from_nanos(removed_at.nanos.saturating_add(nanos)),
-            inode,
-        };
+        let by_policy = (nanos > 0).then(|| Timestamp::from_nanos(self.now().nanos.saturating_add(nanos)));
+        if !row.is_directory() {
+            return Ok(by_policy);
+        }
+        // Without it, its entries would have no path.
+        let entries: Option<TrashParentRow> = store::get(self.rows, &keys::trash_parent(inode))?;
+        let for_entries = entries
+            .map(|it| it.until)
+            .filter(|&until| self.context.keeps_paths && until > self.now());
+        // Otherwise a volume ends with its directory.
+        let is_volume = row.volume != self.directory(last.directory)?.volume;
+        Ok(by_policy.filter(|_| !is_volume).max(for_entries))
+    }
+
+    /// Records where the inode was.
+    fn put_trash(&mut self, id: TrashId, last: LastName<'_>, removed: &InodeRow) -> OpResult<()> {
+        let removed_at = self.now();
+        if self.context.keeps_paths {
+            let key = keys::trash_parent(last.directory);
+            let mut parent: TrashParentRow = store::get(self.rows, &key)?.unwrap_or_default();
+            parent.until = parent.until.max(id.until);
+            self.rows.put(key, store::encode(&parent)?);
+            if removed.is_directory() {
+                let own = TrashParentRow {
+                    until: id.until,
+                    name: Some(last.name.clone()),
+                };
+                self.rows.put(keys::trash_parent(id.inode), store::encode(&own)?);
+            }
+        }
         let row = TrashRow {
             directory: last.directory,
             name: last.name.clone(),

@@ -36,14 +36,16 @@ const RECORDED_MAX: usize = 1_024;
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error(
-        "volume {0} may have {1} bytes, and has no room for more; remove something, or raise the limit: dfs volume set"
+        "volume {0} may have {1} bytes, and has no room for more; remove something, or raise the limit: dfs volume set. What is in the trash counts too: dfs trash list"
     )]
     TooManyBytes(VolumeId, u64),
     #[error(
-        "volume {0} may have {1} inodes, and has no room for more; remove something, or raise the limit: dfs volume set"
+        "volume {0} may have {1} inodes, and has no room for more; remove something, or raise the limit: dfs volume set. What is in the trash counts too: dfs trash list"
     )]
     TooManyInodes(VolumeId, u64),
-    #[error("{1} may have {2} {3} in volume {0}, and has no room for more; remove something, or see: dfs quota list")]
+    #[error(
+        "{1} may have {2} {3} in volume {0}, and has no room for more; remove something, or see: dfs quota list. What is in the trash counts too: dfs trash list"
+    )]
     OverQuota(VolumeId, Account, u64, &'static str),
     #[error("files of {ALLOWANCES_MAX} owners grow in volume {0}; others must wait for that")]
     TooManyAllowances(VolumeId),
@@ -405,6 +407,16 @@ pub(crate) fn same(from: &InodeRow, to: &InodeRow) -> OpResult<()> {
 
 pub(crate) fn get<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Option<VolumeRow>, StoreError> {
     store::get(rows, &keys::volume(volume))
+}
+
+/// The volume, unless its directory is in the trash.
+pub(crate) fn existing<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Option<VolumeRow>, StoreError> {
+    let Some(found) = get(rows, volume)? else {
+        return Ok(None);
+    };
+    Ok(InodeRow::get(rows, found.root)?
+        .filter(|root| root.nlink > 0)
+        .map(|_| found))
 }
 
 pub(crate) fn usage<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<VolumeUsage, StoreError> {

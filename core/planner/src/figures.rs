@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use dfs_common::quantity::read_duration;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -65,16 +66,6 @@ impl fmt::Display for Share {
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd, Serialize)]
 pub struct Hours(f64);
 
-/// Suffixes and their hours, the longest first. `dfs_common::time` reads times too, but not the
-/// millions of hours that a disk lasts on average.
-const UNITS: [(char, f64); 5] = [
-    ('y', Hours::YEAR.0),
-    ('d', 24.0),
-    ('h', 1.0),
-    ('m', 1.0 / 60.0),
-    ('s', 1.0 / 3_600.0),
-];
-
 impl Hours {
     /// A year of 365.25 days, in which 99.999 % leaves 5.26 minutes.
     pub const YEAR: Self = Self(8_766.0);
@@ -95,10 +86,18 @@ impl FromStr for Hours {
     type Err = WrongFigure;
 
     fn from_str(text: &str) -> Result<Self, WrongFigure> {
-        let parsed = UNITS.iter().find_map(|&(unit, hours)| {
-            let count: f64 = text.strip_suffix(unit)?.parse().ok()?;
-            Self::new(count * hours)
-        });
+        // Programs also print large numbers of hours with an exponent.
+        let hours = read_duration(text)
+            .map(|time| time.as_secs_f64() / 3_600.0)
+            .or_else(|| {
+                let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+                Some(
+                    number.parse::<f64>().ok()?
+                        * read_duration(&format!("1.0 {}", unit.replace('M', "?")))?.as_secs_f64()
+                        / 3_600.0,
+                )
+            });
+        let parsed = hours.and_then(Self::new);
         parsed.ok_or_else(|| WrongFigure::Time(text.to_owned()))
     }
 }

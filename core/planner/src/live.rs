@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use dfs_common::level::majority;
 use dfs_common::units::is_full;
 use dfs_common::wire::meta::{ClusterStatus, MetaStatus, StorageStatus};
-use dfs_common::{MemberState, MetaId, NodeName, StorageId};
+use dfs_common::{MemberState, MetaId, NodeName, Role, StorageId};
 use serde::Serialize;
 
 use crate::class::FailureClass;
@@ -41,7 +41,7 @@ pub fn machine_of(address: SocketAddr) -> String {
     address.ip().to_string()
 }
 
-/// The metadata servers, then the storage nodes.
+/// The metadata servers, the storage nodes, then the key servers.
 fn names(status: &ClusterStatus) -> impl Iterator<Item = (NodeName, SocketAddr)> + '_ {
     let meta = status
         .meta
@@ -51,7 +51,42 @@ fn names(status: &ClusterStatus) -> impl Iterator<Item = (NodeName, SocketAddr)>
         .storage
         .iter()
         .map(|(&id, node)| (NodeName::from(id), node.address));
-    meta.chain(storage)
+    let keys = status
+        .key_addresses
+        .iter()
+        .map(|(id, &address)| (NodeName::new(Role::Keys, id.0), address));
+    meta.chain(storage).chain(keys)
+}
+
+/// What is wrong with a key server, and whether it counts towards its group's majority.
+fn key_server(status: &ClusterStatus, id: MetaId) -> (Known, bool) {
+    let name = NodeName::new(Role::Keys, id.0);
+    let last = status
+        .key_servers
+        .iter()
+        .find(|(other, _)| *other == name)
+        .map(|(_, report)| report.as_ref());
+    let mut reports = status.key_servers.iter().filter_map(|(_, report)| report.as_ref());
+    let is_outside = reports.any(|report| report.unreached.contains(&id));
+    let mut signs = Vec::new();
+    match last {
+        Some(None) => signs.push((FailureClass::Crash, "does not answer".to_owned())),
+        _ if is_outside => signs.push((FailureClass::Omission, "runs outside its group".to_owned())),
+        _ => {}
+    }
+    let is_up = signs.is_empty();
+    if let Some(fault) = last.flatten().and_then(|report| report.wrapper_fault.as_ref()) {
+        signs.push((FailureClass::Omission, format!("cannot use its wrapper: {fault}")));
+    }
+    // Mounts keep the keys that they have fetched.
+    (
+        Known {
+            name,
+            through: 0.0,
+            signs,
+        },
+        is_up,
+    )
 }
 
 /// The cluster's nodes and what they do together. Machines are its racks.
@@ -65,6 +100,17 @@ pub fn system(status: &ClusterStatus) -> System {
         let members = chain.members.iter();
         let known = members.filter_map(|member| Some((*index.get(&NodeName::from(member.node))?, member.node)));
         groups.push(Group::chain(chain, known.collect()));
+    }
+    if !status.key_addresses.is_empty() {
+        let servers = status.key_addresses.keys().map(|&id| key_server(status, id));
+        let up = servers
+            .filter(|(_, is_up)| *is_up)
+            .map(|(server, _)| index[&server.name]);
+        groups.push(Group::count(
+            Part::Service("the key service".to_owned()),
+            up.collect(),
+            majority(status.key_addresses.len()),
+        ));
     }
     let places = names(status).map(|(name, address)| (name.to_string(), Some(machine_of(address))));
     System::new(places, groups)
@@ -85,7 +131,8 @@ struct Known {
 pub fn nodes(status: &ClusterStatus, system: &System, cpu: &BTreeMap<NodeName, Share>) -> Vec<LiveNode> {
     let meta = status.meta.iter().map(|(&id, server)| meta_server(status, id, server));
     let storage = status.storage.iter().map(|(&id, node)| storage_node(status, id, node));
-    let known = meta.chain(storage).enumerate();
+    let keys = status.key_addresses.keys().map(|&id| key_server(status, id).0);
+    let known = meta.chain(storage).chain(keys).enumerate();
     let live = known.map(|(index, mut node)| {
         let name = node.name.to_string();
         if status.panicked.iter().any(|panicked| panicked.whose == name) {

@@ -5,8 +5,10 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Subcommand};
 
-use super::show::seconds;
 use super::show::{ClusterArgs, ShowArgs};
+use super::show::{seconds, seconds_in};
+use crate::moment::Moment;
+use dfs_common::quantity::{read_duration, read_size};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditVerb {
@@ -30,9 +32,13 @@ pub(crate) enum AuditVerb {
         /// A file or directory on a mount, or a path where one was; with everything below it
         #[arg(long)]
         path: Option<PathBuf>,
-        /// How far to go back, such as 30m, 12h or 7d [default: to the oldest record]
-        #[arg(long, value_name = "TIME", value_parser = seconds)]
-        since: Option<u32>,
+        /// From when on: how long ago, such as 12h, or a date such as 2026-10-01 or
+        /// "2026-10-01 18:00", in UTC unless it ends like +02:00 [default: from the oldest record]
+        #[arg(long, value_name = "TIME")]
+        since: Option<Moment>,
+        /// Only what happened before this; written like --since [default: now]
+        #[arg(long, value_name = "TIME")]
+        until: Option<Moment>,
         /// Only what was refused
         #[arg(long)]
         denied: bool,
@@ -82,16 +88,19 @@ pub(crate) enum AuditVerb {
         #[arg(long, value_name = "FILE|syslog", value_parser = witness_to)]
         to: WitnessTo,
         /// Seconds between two looks at the trail
-        #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=86_400))]
+        #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = seconds_in(1..=86_400))]
         every: u32,
         #[command(flatten)]
         cluster: ClusterArgs,
     },
     /// Print or change what is recorded, and how much is kept
     Settings {
-        /// Size of the records that are kept
-        #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1024))]
+        /// Size of the records that are kept, from 1M to 1G; a bare number counts MiB
+        #[arg(long, value_name = "SIZE", value_parser = kept_bytes)]
         keep: Option<u64>,
+        /// Health warns when the trail is full and holds fewer days than this; 0: never
+        #[arg(long, value_name = "DAYS", value_parser = days)]
+        days: Option<u32>,
         /// Whether changes of names and attributes by hosts are recorded; those by users always are
         #[arg(long, value_name = "BOOL", action = ArgAction::Set)]
         hosts: Option<bool>,
@@ -109,12 +118,31 @@ pub(crate) enum WitnessTo {
     LogServer(SocketAddr),
 }
 
+fn kept_bytes(text: &str) -> Result<u64, String> {
+    let bytes = text
+        .trim()
+        .parse::<u64>()
+        .map_or_else(|_| read_size(text), |mib| mib.checked_mul(1 << 20));
+    bytes
+        .filter(|bytes| (1 << 20..=1 << 30).contains(bytes))
+        .ok_or_else(|| "not a size from 1M to 1G".to_owned())
+}
+
+fn days(text: &str) -> Result<u32, String> {
+    let of_duration = || read_duration(text)?.as_secs().div_ceil(24 * 60 * 60).try_into().ok();
+    text.trim()
+        .parse()
+        .ok()
+        .or_else(of_duration)
+        .ok_or_else(|| "not a number of days such as 30, 90d or 1y".to_owned())
+}
+
 fn witness_to(text: &str) -> Result<WitnessTo, String> {
     if text == "syslog" {
         return Ok(WitnessTo::SystemLog);
     }
     let Some(address) = text.strip_prefix("syslog:") else {
-        return Ok(WitnessTo::File(text.into()));
+        return Ok(WitnessTo::File(crate::files::expand(text.into())));
     };
     let address = address.parse().map(WitnessTo::LogServer);
     address.map_err(|_| "not syslog:ADDRESS:PORT, such as syslog:10.0.0.5:514".to_owned())

@@ -5,6 +5,7 @@ use dfs_common::HealthCode;
 
 use super::show::seconds;
 use super::show::{ClusterArgs, Format, ShowArgs};
+use crate::moment::Moment;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -56,9 +57,9 @@ pub(crate) enum HealthVerb {
 
 #[derive(Debug, Args)]
 pub(crate) struct EventsArgs {
-    /// How far to go back, such as 30m, 12h or 7d
-    #[arg(long = "since", value_name = "TIME", value_parser = seconds, default_value = "1d")]
-    pub(crate) seconds: u32,
+    /// How far to go back, such as 12h, 7d or 2026-10-01
+    #[arg(long, value_name = "TIME", default_value = "1d")]
+    pub(crate) since: Moment,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
 }

@@ -28,6 +28,13 @@ pub(crate) enum KeysVerb {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
+    /// Write everything that restores the keys and administers the cluster to one sealed file, now
+    /// or after every change
+    Backup(BackupArgs),
+    /// Make new key servers from a backup, and all that `dfs init` made; this needs no cluster
+    Restore(RestoreArgs),
+    #[command(flatten)]
+    Server(super::ServerVerb),
     /// Three people, of whom any two can restore the master key when all HSMs are lost
     #[command(subcommand)]
     Custodians(CustodiansVerb),
@@ -42,6 +49,58 @@ pub(crate) enum KeysVerb {
         #[arg(long, value_name = "DIR")]
         data: Option<String>,
     },
+}
+
+#[derive(Debug, Args)]
+#[command(
+    group = clap::ArgGroup::new("what").args(["file", "automatic", "list", "forget"]).required(true),
+    after_help = "The passphrase is read from standard input. Once there is a backup, no key version is destroyed until \
+        a backup has its successor, so rotations wait for the next one unless backups are automatic."
+)]
+pub(crate) struct BackupArgs {
+    /// The file to write, outside the cluster
+    pub(crate) file: Option<PathBuf>,
+    /// Each key server keeps a current backup in this directory of its machine; off ends that
+    #[arg(long, value_name = "DIR|off")]
+    pub(crate) automatic: Option<PathBuf>,
+    /// Seal it for the custodians instead of with a passphrase
+    #[arg(long, conflicts_with_all = ["list", "forget"])]
+    pub(crate) custodians: bool,
+    /// The root key, which the backup should have too [default: root.key beside the cluster's file]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "forget"])]
+    pub(crate) root_key: Option<PathBuf>,
+    /// List the backups that are known
+    #[arg(long)]
+    pub(crate) list: bool,
+    /// Forget a backup that you have destroyed, by its place in --list
+    #[arg(long, value_name = "PLACE")]
+    pub(crate) forget: Option<String>,
+    #[command(flatten)]
+    pub(crate) show: ShowArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The passphrase is read from standard input. Once a new server runs, the cluster refuses the old one."
+)]
+pub(crate) struct RestoreArgs {
+    /// The backup, or a directory of automatic ones, of which the latest is used
+    pub(crate) file: PathBuf,
+    /// A new directory, or the one that `dfs init` made
+    #[arg(required_unless_present = "rehearse")]
+    pub(crate) directory: Option<PathBuf>,
+    /// A custodian's share, for a backup that is sealed for them; give two
+    #[arg(long = "share", value_name = "SHARE")]
+    pub(crate) shares: Vec<PathBuf>,
+    /// Another address for a key server; may be given several times [default: as before]
+    #[arg(long, value_name = "ID=HOST:PORT")]
+    pub(crate) keys: Vec<String>,
+    /// Data directory of each; `{}` becomes its name [default: data beside its node.toml]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data: Option<String>,
+    /// Only check that the backup opens, and show what it has
+    #[arg(long)]
+    pub(crate) rehearse: bool,
 }
 
 #[derive(Debug, Subcommand)]

@@ -123,9 +123,15 @@ pub(crate) enum LoginVerb {
         /// Its URL, such as <https://id.example/realms/staff>
         #[arg(required_unless_present = "remove", conflicts_with = "remove")]
         issuer: Option<String>,
-        /// The cluster's name there: a public client that may use the device grant
+        /// The cluster's name there: a client that may use the device grant
         #[arg(long, value_name = "ID", default_value = "dfs")]
         client_id: String,
+        /// File with the client's secret, or - for standard input [default: it is a public client]
+        #[arg(long, value_name = "FILE")]
+        client_secret: Option<PathBuf>,
+        /// The HTTP proxy through which key servers reach it [default: HTTPS_PROXY of each server]
+        #[arg(long, value_name = "URL")]
+        proxy: Option<String>,
         /// The authorities of its certificate, in PEM [default: those of each key server's system]
         #[arg(long, value_name = "FILE")]
         ca: Option<PathBuf>,

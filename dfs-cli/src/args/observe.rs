@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::show::{ClusterArgs, Format};
+use super::show::{ClusterArgs, Format, seconds_in};
 
 const PROFILE_NOTES: &str = "The kernel answers many calls of programs from its own memory, and those do not reach the \
     mount. P50 and P99 are estimates, because a mount counts its operations in ranges of duration; 5 s also stands for \
@@ -25,7 +25,7 @@ pub(crate) struct ProfileArgs {
     #[arg(value_name = "MOUNT")]
     pub(crate) path: PathBuf,
     /// Length of the interval
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=86_400))]
+    #[arg(long, default_value_t = 5, value_parser = seconds_in(1..=86_400))]
     pub(crate) seconds: u32,
     /// Output format
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
@@ -39,7 +39,7 @@ pub(crate) struct BenchArgs {
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
     /// The longest time that all measurements may take together
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=3_600))]
+    #[arg(long, default_value_t = 10, value_parser = seconds_in(1..=3_600))]
     pub(crate) seconds: u32,
     /// Compare with an earlier result, which was saved with -o json
     #[arg(long, value_name = "FILE")]

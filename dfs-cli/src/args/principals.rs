@@ -23,7 +23,7 @@ pub(crate) enum UserVerb {
 pub(crate) enum PrincipalVerb<M: Args> {
     /// Add one
     Add {
-        /// Lower-case letters, digits and -_.
+        /// Lower-case letters, digits and -_., or an e-mail address
         name: PrincipalName,
         /// Write its credentials to this new directory [default: it will log in or join]
         #[arg(long, value_name = "DIR")]

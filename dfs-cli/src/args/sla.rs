@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use dfs_planner::Hours;
 
-use super::show::{ClusterArgs, ShowArgs, seconds};
+use super::show::{ClusterArgs, ShowArgs};
+use crate::moment::Moment;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SlaVerb {
@@ -18,8 +19,7 @@ pub(crate) enum SlaVerb {
 
 #[derive(Debug, Args)]
 pub(crate) struct RecordArgs {
-    /// A directory on a mount, in which a file is written, synced, read and removed four times a
-    /// second
+    /// A directory on a mount, in which one file is written, synced and read four times a second
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
     /// The recording, on a local disk [default: sla-CLUSTER.jsonl in ~/.local/state/dfs]
@@ -31,9 +31,9 @@ pub(crate) struct RecordArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct SlaArgs {
-    /// How far to go back, such as 30d [default: to the beginning]
-    #[arg(long, value_name = "TIME", value_parser = seconds)]
-    pub(crate) since: Option<u32>,
+    /// How far to go back, such as 30d or 2026-10-01 [default: to the beginning]
+    #[arg(long, value_name = "TIME")]
+    pub(crate) since: Option<Moment>,
     /// The objective for availability
     #[arg(long, value_name = "PERCENT", default_value = "99.999", value_parser = percent)]
     pub(crate) target: f64,
@@ -54,14 +54,17 @@ pub(crate) struct SlaArgs {
 }
 
 fn percent(text: &str) -> Result<f64, String> {
-    let percent = text.parse().ok().filter(|percent| (0.0..100.0).contains(percent));
+    let percent = text
+        .trim_end_matches([' ', '%'])
+        .parse()
+        .ok()
+        .filter(|percent| (0.0..100.0).contains(percent));
     percent.ok_or_else(|| "not a number below 100, such as 99.999".to_owned())
 }
 
 /// Only at the bound of a bucket is it known exactly whether the objective is met.
 fn microseconds(text: &str) -> Result<u32, String> {
-    let ms = text.strip_suffix("ms").and_then(|ms| ms.parse::<u32>().ok());
-    let us = ms.and_then(|ms| ms.checked_mul(1_000));
+    let us = dfs_common::quantity::read_duration(text).and_then(|time| u32::try_from(time.as_micros()).ok());
     us.filter(|us| dfs_common::wire::observe::BUCKETS_US.contains(us))
         .ok_or_else(|| "not 1, 2, 3, 5 or 7 ms times 1, 10 or 100, such as 50ms".to_owned())
 }

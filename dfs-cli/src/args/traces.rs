@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 use dfs_common::TraceId;
 
-use super::show::{ClusterArgs, ShowArgs, seconds};
+use super::show::{ClusterArgs, ShowArgs, seconds_in};
+use crate::moment::Moment;
 
 /// What servers and mounts do with their spans.
 #[derive(Debug, Args)]
@@ -23,8 +24,9 @@ pub(crate) struct TraceArgs {
     )]
     pub(crate) otlp: Option<String>,
     /// For mounts: the share of requests that are traced although they neither fail nor are slow
-    #[arg(long, global = true, value_name = "0..1", env = "DFS_TRACE_SHARE", default_value = "0.01", value_parser = share, help_heading = "Logging")]
-    pub(crate) trace_share: f64,
+    /// [default: 0.01, or as OTEL_TRACES_SAMPLER says]
+    #[arg(long, global = true, value_name = "0..1", env = "DFS_TRACE_SHARE",  value_parser = share, help_heading = "Logging")]
+    pub(crate) trace_share: Option<f64>,
 }
 
 fn share(text: &str) -> Result<f64, String> {
@@ -98,9 +100,9 @@ pub(crate) struct LogsArgs {
     /// The lowest level
     #[arg(long, value_enum, default_value = "info")]
     pub(crate) level: Level,
-    /// How far to go back, such as 30m [default: to the oldest line]
-    #[arg(long, value_name = "TIME", value_parser = seconds)]
-    pub(crate) since: Option<u32>,
+    /// How far to go back, such as 30m or "2026-10-01 18:00" [default: to the oldest line]
+    #[arg(long, value_name = "TIME")]
+    pub(crate) since: Option<Moment>,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
 }
@@ -140,7 +142,7 @@ pub(crate) struct TopArgs {
     #[arg(long, value_name = "KIND=NAME", value_parser = condition)]
     pub(crate) filter: Vec<(Dimension, String)>,
     /// The figures are those of this many seconds
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=60))]
+    #[arg(long, default_value_t = 5, value_parser = seconds_in(1..=60))]
     pub(crate) seconds: u32,
     /// Print once and exit, as with -o json or without a terminal
     #[arg(long)]

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Subcommand};
 use dfs_common::VolumeLimits;
+use dfs_common::quantity::{read_count, read_size};
 
 use super::principals::Named;
 use super::show::{ClusterArgs, ShowArgs, WhereArgs};
@@ -74,7 +75,8 @@ pub(crate) enum QuotaVerb {
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct LimitArgs {
-    /// The length that all files may have together, such as 500M, 20G or 4T, or none
+    /// The length that all files may have together, such as 500M, 10 GiB or 1.5T (all units
+    /// are powers of 1024), or none
     #[arg(long, value_name = "SIZE", value_parser = size)]
     pub(crate) bytes: Option<Limit>,
     /// How many files and directories there may be, or none
@@ -100,33 +102,23 @@ impl LimitArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limit(pub(crate) Option<u64>);
 
-const SIZE_UNITS: [(char, u64); 4] = [('K', 1 << 10), ('M', 1 << 20), ('G', 1 << 30), ('T', 1 << 40)];
+fn limit(text: &str, read: fn(&str) -> Option<u64>) -> Option<Limit> {
+    let is_none = ["none", "unlimited"]
+        .iter()
+        .any(|word| text.trim().eq_ignore_ascii_case(word));
+    if is_none {
+        Some(Limit(None))
+    } else {
+        read(text).map(|number| Limit(Some(number)))
+    }
+}
 
 fn size(text: &str) -> Result<Limit, String> {
-    if text == "none" {
-        return Ok(Limit(None));
-    }
-    let number = text
-        .strip_suffix("iB")
-        .or_else(|| text.strip_suffix('B'))
-        .unwrap_or(text);
-    let mut units = SIZE_UNITS.iter();
-    let found = units.find_map(|(unit, bytes)| Some((number.strip_suffix(*unit)?, *bytes)));
-    let (number, unit) = found.unwrap_or((number, 1));
-    let bytes = number.parse::<u64>().ok().and_then(|count| count.checked_mul(unit));
-    bytes
-        .map(|bytes| Limit(Some(bytes)))
-        .ok_or_else(|| "neither a size such as 500M, 20G or 4T, nor none".to_owned())
+    limit(text, read_size).ok_or_else(|| "neither a size such as 500M, 10 GiB or 1.5T, nor none".to_owned())
 }
 
 fn count(text: &str) -> Result<Limit, String> {
-    match text {
-        "none" => Ok(Limit(None)),
-        text => text
-            .parse()
-            .map(|count| Limit(Some(count)))
-            .map_err(|_| "neither a number nor none".to_owned()),
-    }
+    limit(text, read_count).ok_or_else(|| "neither a number such as 5000 or 10k, nor none".to_owned())
 }
 
 #[cfg(test)]

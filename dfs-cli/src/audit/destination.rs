@@ -1,7 +1,7 @@
 //! Where a witness keeps signed checkpoints: a file, or a system log.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::fs::OpenOptions;
+use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
@@ -22,6 +22,20 @@ const SYSTEM_LOG: &str = "/dev/log";
 /// RFC 5424: facility 13 (log audit), severity 5 (notice).
 const PRIORITY: u8 = 13 * 8 + 5;
 
+/// About two years of a checkpoint a minute.
+const KEPT_MAX_BYTES: u64 = 512 << 20;
+
+/// Reads a file with checkpoints. A system log may have bytes that are not text.
+pub(super) fn read_kept(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    dfs_crypto::file::open(path, KEPT_MAX_BYTES)?
+        .take(KEPT_MAX_BYTES)
+        .read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes)
+        .trim_start_matches('\u{feff}')
+        .replace("\r\n", "\n"))
+}
+
 /// Finds the checkpoint that was kept last. `None`: the file is new. System logs cannot be read
 /// from here, so there it is always `None`.
 ///
@@ -29,7 +43,7 @@ const PRIORITY: u8 = 13 * 8 + 5;
 /// Also if the file belongs to something else.
 pub(super) fn resume(to: &WitnessTo, origin: &str) -> Outcome<Option<Checkpoint>> {
     let WitnessTo::File(path) = to else { return Ok(None) };
-    let text = match fs::read_to_string(path) {
+    let text = match read_kept(path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(Failure::new(format!("{}: {error}", path.display()))),
@@ -54,7 +68,7 @@ pub(super) fn keep(to: &WitnessTo, signed: &Header, now: Timestamp) -> anyhow::R
     match to {
         WitnessTo::File(path) => append(path, &format!("{}\n", signed.note)),
         WitnessTo::SystemLog => UnixDatagram::unbound()
-            .and_then(|socket| socket.send_to(message().as_bytes(), SYSTEM_LOG))
+            .and_then(|socket| socket.send_to(local_message(signed, std::process::id()).as_bytes(), SYSTEM_LOG))
             .map(drop)
             .context(SYSTEM_LOG),
         WitnessTo::LogServer(address) => {
@@ -84,8 +98,20 @@ fn append(path: &Path, text: &str) -> anyhow::Result<()> {
 fn message(signed: &Header, now: Timestamp, host: &str, process: u32) -> String {
     let host = if host.is_empty() { "-" } else { host };
     format!(
-        "<{PRIORITY}>1 {} {host} dfs {process} checkpoint - {} records of {}, {}",
+        "<{PRIORITY}>1 {} {host} dfs {process} checkpoint - {}",
         output::utc(now),
+        text(signed)
+    )
+}
+
+/// A message as syslog(3) writes it. journald does not parse the header of RFC 5424.
+fn local_message(signed: &Header, process: u32) -> String {
+    format!("<{PRIORITY}>dfs[{process}]: {}", text(signed))
+}
+
+fn text(signed: &Header) -> String {
+    format!(
+        "{} records of {}, {}",
         signed.checkpoint.records,
         signed.checkpoint.origin,
         witness::log_line(&signed.note)
@@ -96,6 +122,8 @@ fn message(signed: &Header, now: Timestamp, host: &str, process: u32) -> String 
 mod tests {
     use dfs_audit::{Head, Note, Signature};
     use dfs_common::ClusterId;
+
+    use std::fs;
 
     use super::*;
 

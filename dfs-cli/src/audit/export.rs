@@ -92,8 +92,8 @@ pub(super) fn verify(path: &Path, ca: Option<&Path>, witnesses: &[PathBuf], end:
     }
     let mut kept: Vec<Checkpoint> = Vec::new();
     for file in witnesses {
-        let text = std::fs::read(file).with_context(|| file.display().to_string())?;
-        let all = witness::checkpoints(&String::from_utf8_lossy(&text)).into_iter();
+        let text = super::destination::read_kept(file).with_context(|| file.display().to_string())?;
+        let all = witness::checkpoints(&text).into_iter();
         let before = kept.len();
         kept.extend(all.filter(|seen| seen.origin == header.checkpoint.origin));
         if kept.len() == before {

@@ -28,6 +28,7 @@ use crate::runtime::block_on;
 struct SettingsView {
     keep_bytes: u64,
     hosts: bool,
+    days: u32,
 }
 
 pub(crate) fn run(verb: &AuditVerb) -> Outcome {
@@ -44,13 +45,15 @@ pub(crate) fn run(verb: &AuditVerb) -> Outcome {
             user,
             path,
             since,
+            until,
             denied,
             show,
         } => {
             let filter = show::Filter {
                 user: user.as_deref(),
                 path: path.as_deref(),
-                since_seconds: *since,
+                since: *since,
+                until: *until,
                 denied: *denied,
             };
             block_on(show::search(&filter, show))
@@ -73,29 +76,39 @@ pub(crate) fn run(verb: &AuditVerb) -> Outcome {
         AuditVerb::Witness { to, every, cluster } => {
             block_on(witness::run(to, Duration::from_secs(u64::from(*every)), cluster))
         }
-        AuditVerb::Settings { keep, hosts, show } => block_on(settings(*keep, *hosts, show)),
+        AuditVerb::Settings {
+            keep,
+            days,
+            hosts,
+            show,
+        } => block_on(settings((*keep, *days), *hosts, show)),
     }
 }
 
-async fn settings(keep_mib: Option<u64>, hosts: Option<bool>, show: &ShowArgs) -> Outcome {
+async fn settings((keep_bytes, days): (Option<u64>, Option<u32>), hosts: Option<bool>, show: &ShowArgs) -> Outcome {
     let client = config::find(&show.cluster)?.connect_admin().await?;
     let mut settings = client.audit_settings().await?;
-    if keep_mib.is_some() || hosts.is_some() {
+    if keep_bytes.is_some() || hosts.is_some() {
         settings = AuditSettings {
-            keep_bytes: keep_mib.map_or(settings.keep_bytes, |mib| mib << 20),
+            keep_bytes: keep_bytes.unwrap_or(settings.keep_bytes),
             hosts: hosts.unwrap_or(settings.hosts),
         };
         settings = client.set_audit(settings).await?;
     }
+    if let Some(days) = days {
+        client.set_audit_days(days).await?;
+    }
+    let days = client.audit_days().await?;
     client.close().await;
     let view = SettingsView {
         keep_bytes: settings.keep_bytes,
         hosts: settings.hosts,
+        days,
     };
     output::print(show.output, &view, || {
         let hosts = if view.hosts { "recorded" } else { "not recorded" };
         output::line(&format!(
-            "records up to {} are kept; changes by hosts are {hosts}",
+            "records up to {} are kept, and should reach back {days} days; changes by hosts are {hosts}",
             output::bytes(view.keep_bytes)
         ));
     })

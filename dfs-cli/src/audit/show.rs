@@ -1,6 +1,5 @@
 //! Prints records.
 
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,10 +11,10 @@ use serde::Serialize;
 use super::paths::Paths;
 use crate::args::{Format, ShowArgs};
 use crate::config;
-use crate::failure::{Code, Outcome};
+use crate::failure::{Code, Failure, Outcome};
 use crate::moment::{Moment, now};
 use crate::output;
-use crate::place::on_a_mount_once;
+use crate::place::{Place, Use};
 
 /// Interval between requests for new records.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
@@ -43,7 +42,8 @@ pub(crate) struct View {
 pub(super) struct Filter<'a> {
     pub(super) user: Option<&'a str>,
     pub(super) path: Option<&'a Path>,
-    pub(super) since_seconds: Option<u32>,
+    pub(super) since: Option<Moment>,
+    pub(super) until: Option<Moment>,
     pub(super) denied: bool,
 }
 
@@ -78,24 +78,33 @@ pub(crate) async fn segments(client: &AdminClient, mut next: u64) -> Outcome<Vec
 }
 
 pub(super) async fn search(filter: &Filter<'_>, show: &ShowArgs) -> Outcome {
-    let below = match filter.path {
-        Some(path) => {
-            let (path, mount) = on_a_mount_once(path)?;
-            let within = mount.within(&path).unwrap_or_default();
-            let within = String::from_utf8_lossy(within.as_os_str().as_bytes()).into_owned();
-            Some(format!("/{}", within.trim_matches('/')))
+    let now = now();
+    let [since, until] = [filter.since, filter.until].map(|moment| moment.map(|moment| moment.before(now)));
+    if since.zip(until).is_some_and(|(since, until)| since >= until) {
+        return Err(Failure::usage("--since must be earlier than --until"));
+    }
+    if show.output == Format::Table && since.or(until).is_some() {
+        let from = since.map_or_else(|| "the oldest".to_owned(), output::utc);
+        output::complain(&format!(
+            "records from {from} until {}",
+            output::utc(until.unwrap_or(now))
+        ));
+    }
+    let (client, below) = match filter.path.map(Place::planned).transpose()? {
+        Some(place) => {
+            let cluster = place.connect(&show.cluster, Use::Read).await?;
+            let below = cluster.path_in_cluster(&place).await?;
+            (cluster.client, Some(below))
         }
-        None => None,
+        None => (config::find(&show.cluster)?.connect_admin().await?, None),
     };
-    let client = config::find(&show.cluster)?.connect_admin().await?;
     let segments = Segments(segments(&client, 0).await?);
     let all = segments.records()?;
     let mut paths = Paths::default();
     if below.is_some() {
         paths.learn(&client, all.iter().map(|(_, record)| record), &all).await?;
     }
-    let now = now();
-    let since = |seconds| Moment::Ago(seconds).before(now);
+
     let matches = |record: &Record<'_>| {
         let is_below = |path: &Option<String>| match (&below, path) {
             (Some(below), Some(path)) => {
@@ -106,7 +115,8 @@ pub(super) async fn search(filter: &Filter<'_>, show: &ShowArgs) -> Outcome {
         };
         let by = |user: &str| is_by(&record.by, user);
         filter.user.is_none_or(by)
-            && filter.since_seconds.is_none_or(|seconds| record.time >= since(seconds))
+            && since.is_none_or(|since| record.time >= since)
+            && until.is_none_or(|until| record.time < until)
             && (record.denied.is_some() || !filter.denied)
             && (below.is_none() || {
                 let (path, new_path) = paths.of(record);
@@ -210,6 +220,5 @@ fn print(view: &View) {
     for part in [&view.path, &to, &denied, &view.detail].into_iter().flatten() {
         line = format!("{line}  {part}");
     }
-    // A name may contain control sequences, which a terminal would obey.
-    output::line(line.trim_end().replace(char::is_control, "?").as_str());
+    output::line(line.trim_end_matches(' '));
 }

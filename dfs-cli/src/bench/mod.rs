@@ -4,7 +4,6 @@
 mod measure;
 mod workload;
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -39,7 +38,7 @@ pub(crate) fn run(arguments: &BenchArgs) -> Outcome {
 }
 
 fn read(path: &Path) -> Outcome<View> {
-    let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
+    let text = crate::files::read_text(path)?;
     serde_json::from_str(&text).map_err(|error| {
         Failure::usage(format!(
             "{}: not a result of dfs bench -o json: {error}",

@@ -34,6 +34,6 @@ fn report(arguments: &ReportArgs) -> Outcome {
     let facts = block_on(facts::gather(&loaded, since..until))?;
     let report = report::Report::new(&facts, arguments.framework);
     output::print(arguments.show.output, &report, || {
-        output::line(report.markdown().trim_end());
+        output::document(report.markdown().trim_end());
     })
 }

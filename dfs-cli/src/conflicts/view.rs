@@ -60,15 +60,7 @@ struct ResolutionView {
 
 /// Escapes control characters in a path, which could break the line.
 pub(super) fn readable(path: &[u8]) -> String {
-    let text = String::from_utf8_lossy(path);
-    let characters = text.chars().map(|character| {
-        if character.is_control() {
-            character.escape_default().to_string()
-        } else {
-            character.to_string()
-        }
-    });
-    characters.collect()
+    output::escaped(&String::from_utf8_lossy(path))
 }
 
 fn version_view(vector: &ChunkVector, at: HybridClock) -> VersionView {

@@ -1,7 +1,6 @@
 //! Where development clusters are on this machine. Every command looks there for a cluster if it is
 //! not given one.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::files::{self, CLUSTER_FILE};
@@ -25,7 +24,7 @@ pub(super) fn remember(directory: &Path) {
 
 /// Directories that may hold a development cluster, the last used one first.
 pub(crate) fn directories() -> Vec<PathBuf> {
-    let last = fs::read_to_string(last_used_file()).ok();
+    let last = files::read_text(&last_used_file()).ok();
     let last = last.map(|text| PathBuf::from(text.trim()));
     let mut known: Vec<_> = last
         .into_iter()

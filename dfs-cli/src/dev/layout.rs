@@ -125,7 +125,8 @@ impl DevCluster {
     fn settings(&self) -> Outcome<Settings> {
         let path = self.directory.join(SETTINGS_FILE);
         let failed = |why: String| Failure::new(format!("{}: {why}", path.display()));
-        let text = fs::read_to_string(&path).map_err(|error| failed(error.to_string()))?;
+        let text =
+            dfs_crypto::file::read_text(&path, files::TEXT_MAX_BYTES).map_err(|error| failed(error.to_string()))?;
         toml::from_str(&text).map_err(|error| failed(error.message().to_owned()))
     }
 
@@ -185,7 +186,7 @@ impl DevCluster {
 
     /// The process that was last started under this name, alive or not.
     pub(super) fn process(&self, name: &str) -> Option<Process> {
-        serde_json::from_str(&fs::read_to_string(self.pid_file(name)).ok()?).ok()
+        serde_json::from_str(&files::read_text(&self.pid_file(name)).ok()?).ok()
     }
 
     pub(super) fn remember_process(&self, name: &str, process: Process) -> Outcome<()> {

@@ -403,8 +403,8 @@ pub(super) fn start_one(cluster: &DevCluster, name: &str) -> Outcome {
 
 fn report(cluster: &DevCluster, health: Health) -> Outcome {
     layout::print_processes(&cluster.processes());
-    output::line(&format!(
-        "\n{} on {}   data in {}",
+    output::paragraph(&format!(
+        "{} on {}   data in {}",
         output::coloured(&health.to_string()),
         cluster.mount_point()?.display(),
         cluster.directory().display()

@@ -49,7 +49,7 @@ impl Selection {
     pub(super) fn new(arguments: &ImportArgs, source: &Path) -> Self {
         Self {
             owners: !arguments.no_owners,
-            policies: place::on_a_mount(source).is_ok(),
+            policies: place::Place::of(source).is_ok(),
             excluded: arguments.exclude_xattr.clone(),
         }
     }

@@ -110,13 +110,8 @@ fn check_paths(arguments: &ImportArgs) -> Outcome<(PathBuf, PathBuf, MountEntry)
     let source = source
         .canonicalize()
         .map_err(|error| Failure::usage(format!("{}: {error}", source.display())))?;
-    let (target, mount) = place::on_a_mount_once(&target.canonicalize().unwrap_or_else(|_| target.clone()))?;
-    if target.components().any(|part| part == std::path::Component::ParentDir) {
-        return Err(Failure::usage(format!(
-            "{}: `..` follows a directory that is missing",
-            target.display()
-        )));
-    }
+    let place::Place { path: target, mount } =
+        place::Place::planned(&target.canonicalize().unwrap_or_else(|_| target.clone()))?;
     for path in [&source, &target] {
         if path.exists() && !path.is_dir() {
             return Err(Failure::usage(format!("{} is not a directory", path.display())));

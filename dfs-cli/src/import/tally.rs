@@ -146,7 +146,7 @@ impl Tally {
     pub(super) fn report(&self, path: &Path, problem: Problem) {
         let mut problems = self.problems.lock();
         if !self.is_stopped() && !problems.contains_key(path) {
-            output::complain(&output::harmless(&format!("{}: {}", shown(path), problem.text)));
+            output::complain(&format!("{}: {}", shown(path), problem.text));
             problems.insert(path.to_owned(), problem.text);
         }
         self.is_stopped

@@ -39,7 +39,7 @@ pub(super) fn run(verb: &CustodiansVerb) -> Outcome {
     }
 }
 
-fn combine(paths: &[PathBuf]) -> Outcome<Recipient> {
+pub(super) fn combine(paths: &[PathBuf]) -> Outcome<Recipient> {
     let [first, second] = paths else {
         return Err(Failure::usage("name two shares"));
     };

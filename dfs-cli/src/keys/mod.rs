@@ -1,6 +1,8 @@
 //! `dfs keys` and `dfs shred`: the key service, for administrators.
 
+mod backup;
 mod custodians;
+mod restore;
 mod retire;
 mod setup;
 mod show;
@@ -26,6 +28,9 @@ pub(crate) fn run(verb: &KeysVerb) -> Outcome {
             };
             block_on(retire::rotate(volume.as_deref(), until, cluster))
         }
+        KeysVerb::Backup(arguments) => block_on(backup::run(arguments)),
+        KeysVerb::Restore(arguments) => restore::run(arguments),
+        KeysVerb::Server(verb) => crate::servers::run(dfs_common::Role::Keys, verb),
         KeysVerb::Custodians(verb) => custodians::run(verb),
         KeysVerb::Setup {
             directory,

@@ -2,7 +2,7 @@
 //! is interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::ffi::OsStrExt;
+
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -17,11 +17,13 @@ use super::show::describe;
 use super::snapshot::{Snapshot, find_volume};
 use crate::args::{ClusterArgs, ShredArgs};
 use crate::failure::{Code, Failure, Outcome};
-use crate::place::{cluster_of, on_a_mount};
+use crate::place::{Place, Use};
 use crate::runtime::block_on;
 use crate::{config, output};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The leader may not have noticed a backup that was just made.
+const BACKUP_WAIT: Duration = Duration::from_secs(3);
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// How long the evidence waits for the servers that answer to destroy their old master keys.
@@ -41,6 +43,8 @@ struct Evidence {
     /// Key servers whose wrappers can no longer open any earlier master key.
     confirmed_by: Vec<String>,
     could_still_open: Vec<String>,
+    /// Backups of the keys that have a destroyed version.
+    backups: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -53,7 +57,7 @@ struct Destroyed {
 
 pub(super) async fn rotate(volume: Option<&str>, until: Until, cluster: &ClusterArgs) -> Outcome {
     let (client, volumes) = if let Some(name) = volume {
-        let (client, volume) = find_volume(name, cluster).await?;
+        let (client, volume) = find_volume(name, cluster, Use::Change).await?;
         (client, vec![volume])
     } else {
         let client = config::find(cluster)?.connect_admin().await?;
@@ -100,7 +104,7 @@ pub(super) async fn rotate(volume: Option<&str>, until: Until, cluster: &Cluster
 
 /// Waits until these versions are destroyed, and prints the progress to stderr.
 async fn wait(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVersion>) -> Outcome<Destruction> {
-    let mut printed = Instant::now();
+    let (began, mut printed) = (Instant::now(), Instant::now());
     loop {
         let snapshot = Snapshot::take(client).await?;
         // Another server may not know yet that these versions are retiring.
@@ -112,6 +116,20 @@ async fn wait(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVer
         {
             return Ok(done.clone());
         }
+        if known
+            .and_then(|known| known.progress.as_ref())
+            .is_some_and(|progress| progress.needs_backup)
+            && began.elapsed() >= BACKUP_WAIT
+        {
+            let opening = backups_with(client, volume, versions).await?.join("; ");
+            return Err(Failure {
+                code: Code::Degraded,
+                ..Failure::new(format!(
+                    "version {} of volume {volume} is destroyed once a backup has its successor; make one: dfs keys backup FILE. Earlier backups keep that version: {opening}",
+                    list_versions(versions)
+                ))
+            });
+        }
         if printed.elapsed() >= PROGRESS_EVERY {
             printed = Instant::now();
             let progress = known.map(|known| describe(&known.progress.clone().unwrap_or_default()));
@@ -120,6 +138,24 @@ async fn wait(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVer
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
+}
+
+/// The backups that administrators have made, and that may have one of these versions.
+async fn backups_with(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVersion>) -> Outcome<Vec<String>> {
+    let files = client
+        .key_backups(volume)
+        .await
+        .map_err(Failure::plain)?
+        .files
+        .into_iter();
+    let files = files.filter(|file| {
+        file.covers
+            .get(&volume)
+            .is_some_and(|last| Some(last) >= versions.first())
+    });
+    Ok(files
+        .map(|file| format!("{} of {}", file.place, output::utc(file.at)))
+        .collect())
 }
 
 pub(crate) fn shred(arguments: &ShredArgs) -> Outcome {
@@ -136,7 +172,7 @@ pub(crate) fn shred(arguments: &ShredArgs) -> Outcome {
 }
 
 async fn shred_volume(name: &str, cluster: &ClusterArgs) -> Outcome<Evidence> {
-    let (client, volume) = find_volume(name, cluster).await?;
+    let (client, volume) = find_volume(name, cluster, Use::Destroy).await?;
     let retiring = client
         .retire_keys(Retirement::ShredVolume(volume))
         .await
@@ -145,28 +181,26 @@ async fn shred_volume(name: &str, cluster: &ClusterArgs) -> Outcome<Evidence> {
 }
 
 async fn shred_files(paths: &[PathBuf], cluster: &ClusterArgs) -> Outcome<Evidence> {
-    let places = paths.iter().map(|path| on_a_mount(path)).collect::<Outcome<Vec<_>>>()?;
-    let (_, mount) = places.first().ok_or_else(|| Failure::usage("name a file"))?;
-    let client = cluster_of(cluster, mount)?.connect_admin().await?;
+    let places = paths.iter().map(|path| Place::of(path)).collect::<Outcome<Vec<_>>>()?;
+    let first = places.first().ok_or_else(|| Failure::usage("name a file"))?;
+    let cluster = first.connect(cluster, Use::Destroy).await?;
     let mut files: BTreeMap<InodeId, &PathBuf> = BTreeMap::new();
-    for (path, other) in &places {
+    for place in &places {
+        let path = &place.path;
         let refused = |why: &str| Failure::usage(format!("{} {why}; nothing is shredded", path.display()));
-        let within = mount.within(path).filter(|_| other == mount);
-        let within = within.ok_or_else(|| refused("is on another mount than the first file"))?;
-        let found = client.resolve(within.as_os_str().as_bytes()).await?;
+        if place.mount != first.mount {
+            return Err(refused("is on another mount than the first file"));
+        }
+        let found = cluster.attributes(place).await?;
         if found.file.is_none() {
             return Err(refused("is not a regular file"));
-        }
-        // The mount of a token begins elsewhere than the cluster, and `--cluster` may name another.
-        let seen = std::fs::symlink_metadata(path).map(|seen| std::os::unix::fs::MetadataExt::ino(&seen));
-        if seen.ok() != Some(found.inode.get()) {
-            return Err(refused("is another file at that path in the cluster"));
         }
         if found.nlink > 1 {
             return Err(refused("has other names, which would become unreadable too"));
         }
         files.insert(found.inode, path);
     }
+    let client = cluster.client;
     let mut retiring: BTreeMap<VolumeId, BTreeSet<KekVersion>> = BTreeMap::new();
     for (&inode, path) in &files {
         let (volume, versions) = client
@@ -188,8 +222,10 @@ async fn evidence(
     retiring: BTreeMap<VolumeId, BTreeSet<KekVersion>>,
 ) -> Outcome<Evidence> {
     let (mut destroyed, mut generation) = (Vec::new(), 0);
+    let mut backups = BTreeSet::new();
     for (volume, versions) in retiring {
         let done = wait(&client, volume, &versions).await?;
+        backups.extend(backups_with(&client, volume, &versions).await?);
         generation = generation.max(done.generation);
         let (at, by) = (output::utc(done.at), done.by.to_string());
         destroyed.push(Destroyed {
@@ -222,15 +258,21 @@ async fn evidence(
     let removed =
         removed.map(|id| format!("the keys of the removed volume {id}, if the file was restored from its trash"));
     let late = snapshot.0.keys().filter(|id| !confirmed.contains(id));
-    let late = late.map(|id| format!("keys-{id}, until it runs and reaches its wrapper; it destroys its copy then"));
+    let late = late.map(|id| {
+        format!("keys-{id}, until it runs and reaches its wrapper and its backup; it destroys its copy then")
+    });
     Ok(Evidence {
         shredded,
         destroyed,
         confirmed_by: confirmed.iter().map(|id| format!("keys-{id}")).collect(),
-        could_still_open: late
+        could_still_open: backups
+            .iter()
+            .map(|backup| format!("the backup of the keys at {backup}; destroy it, then: dfs keys backup --forget"))
+            .chain(late)
             .chain(removed)
             .chain(remaining_ways(&snapshot).map(str::to_owned))
             .collect(),
+        backups: backups.into_iter().collect(),
     })
 }
 
@@ -254,6 +296,10 @@ fn remaining_ways(snapshot: &Snapshot) -> impl Iterator<Item = &'static str> {
             any(|status| status.report.has_custodians),
             "an earlier backup of a key server's data together with two custodians' shares; to end that, run dfs keys \
              custodians init and destroy the old shares",
+        ),
+        (
+            any(|status| status.report.backups.is_automatic),
+            "an earlier copy of an automatic backup of the keys; the files themselves are replaced",
         ),
         (
             any(|status| status.has_files_key),

@@ -88,12 +88,12 @@ fn print_status(view: &StatusView) {
     }
     table.print();
     let has_leader = view.servers.iter().any(|server| server.state == "leader");
-    output::line(match (view.serves, has_leader, view.has_custodians) {
-        (true, _, true) => "\nTwo custodians can restore the master key.",
-        (true, _, false) => "\nThere are no custodians; see: dfs keys custodians init --help",
-        (false, false, _) => "\nNo keys are handed out: a majority of the key servers must run.",
-        (false, true, true) => "\nNo keys are handed out: repair a wrapper, or run dfs keys custodians recover",
-        (false, true, false) => "\nNo keys are handed out: repair a wrapper.",
+    output::paragraph(match (view.serves, has_leader, view.has_custodians) {
+        (true, _, true) => "Two custodians can restore the master key.",
+        (true, _, false) => "There are no custodians; see: dfs keys custodians init --help",
+        (false, false, _) => "No keys are handed out: a majority of the key servers must run.",
+        (false, true, true) => "No keys are handed out: repair a wrapper, or run dfs keys custodians recover",
+        (false, true, false) => "No keys are handed out: repair a wrapper.",
     });
 }
 

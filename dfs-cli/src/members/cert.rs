@@ -97,13 +97,10 @@ fn print(status: &Status) {
     }
     table.print();
     if let Some(revoked) = status.revoked.as_ref().filter(|names| !names.is_empty()) {
-        output::line(&format!(
-            "\nEarlier certificates are revoked for: {}",
-            revoked.join(", ")
-        ));
+        output::paragraph(&format!("Earlier certificates are revoked for: {}", revoked.join(", ")));
     }
     if let Some(address) = &status.address {
-        output::line(&format!("\nThe address for dfs login: {address}"));
+        output::paragraph(&format!("The address for dfs login: {address}"));
     }
 }
 

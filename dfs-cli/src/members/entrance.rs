@@ -12,7 +12,7 @@ use anyhow::Context;
 use dfs_client::members::{NetError, ask_as_guest};
 use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer};
 use dfs_common::wire::members::{Admission, Confidential, GuestRequest, GuestResponse};
-use dfs_common::{Error, MetaId, NodeName, RetryClass, Role};
+use dfs_common::{Error, ErrorCode, MetaId, NodeName, RetryClass, Role};
 use dfs_crypto::Credentials;
 use dfs_crypto::certificate::{Applicant, Fingerprint, read_certificate};
 
@@ -23,6 +23,10 @@ const PREFIX: &str = "dfs1";
 /// Long enough for an election among the key servers.
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// The same when the leader waits in vain for somebody else, such as the identity provider.
+const PROVIDER_PATIENCE: Duration = Duration::from_secs(45);
+const PROVIDER_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entrance {
@@ -80,13 +84,19 @@ impl Entrance {
         let began = Instant::now();
         loop {
             let mut errors = Vec::new();
+            let (mut patience, mut pause) = (PATIENCE, PAUSE);
             for &(id, address) in &self.servers {
                 let server = NodeName::new(Role::Keys, id.0);
                 match ask_as_guest(self.authority, (server, address), request).await {
                     Ok(GuestResponse::Failed(error)) if error.retry_class() == RetryClass::Fatal => {
                         return Err(Failure::plain(error));
                     }
-                    Ok(GuestResponse::Failed(error)) => errors.push(error),
+                    Ok(GuestResponse::Failed(error)) => {
+                        if error.code == ErrorCode::Timeout {
+                            (patience, pause) = (PROVIDER_PATIENCE, PROVIDER_PAUSE);
+                        }
+                        errors.push(error);
+                    }
                     Ok(answer) => return Ok(answer),
                     Err(NetError::Refused { reason, .. }) => {
                         return Err(Failure::new(format!(
@@ -97,20 +107,16 @@ impl Entrance {
                     Err(error) => errors.push(Error::from(error)),
                 }
             }
-            if began.elapsed() >= PATIENCE {
+            if began.elapsed() >= patience {
                 let errors: Vec<_> = errors.into_iter().map(|error| error.detail).collect();
                 return Err(Failure::new(format!("no key server can answer: {}", errors.join("; "))));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(pause).await;
         }
     }
 
     /// The credentials and configuration of a member that was admitted.
-    pub(super) fn admitted(
-        &self,
-        applicant: &Applicant,
-        admission: &Admission,
-    ) -> Outcome<(Credentials, ClusterConfig)> {
+    pub(super) fn admitted(applicant: &Applicant, admission: &Admission) -> Outcome<(Credentials, ClusterConfig)> {
         let credentials = applicant.admitted(admission.authority.clone(), admission.certificate.clone())?;
         let servers = |all: &[(MetaId, SocketAddr)]| {
             let server = |&(id, address): &(MetaId, _)| MetaServer { id: id.0, address };
@@ -122,7 +128,7 @@ impl Entrance {
             cipher_library: CipherLibrary::default(),
             node: None,
             meta: servers(&admission.meta),
-            keys: servers(&self.servers),
+            keys: servers(&admission.key_servers.clone().into_iter().collect::<Vec<_>>()),
         };
         Ok((credentials, config))
     }

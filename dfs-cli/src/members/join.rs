@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 
 use anyhow::Context;
-use dfs_common::Role;
 use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse, Invitation};
+use dfs_common::{NodeName, Role};
 use dfs_crypto::Credentials;
 use dfs_crypto::certificate::Applicant;
 use dfs_crypto::key::fresh_secret;
@@ -43,18 +43,20 @@ pub(crate) async fn invite(
     };
     let client = loaded.connect_admin().await?;
     let name = client.invite(invitation).await.map_err(Failure::plain)?;
+    entrance.servers = client.key_server_addresses().await?;
     client.close().await;
     entrance.ticket = Some((name, Confidential(secret)));
     output::line(&entrance.to_string());
     output::complain(&format!(
-        "one machine can join as {name} with that; there: dfs join TOKEN DIR"
+        "one machine can join as {name} with that within {}; there: dfs join TOKEN DIR",
+        dfs_common::time::readable_seconds(token.seconds)
     ));
     Ok(Code::Ok)
 }
 
 pub(crate) fn run(arguments: &JoinArgs) -> Outcome {
     let text = match arguments.token.as_str() {
-        "-" => std::io::stdin().lines().next().transpose()?.unwrap_or_default(),
+        "-" => crate::files::read_line()?.unwrap_or_default(),
         token => token.to_owned(),
     };
     let entrance = Entrance::parse(&text);
@@ -77,7 +79,7 @@ pub(crate) fn run(arguments: &JoinArgs) -> Outcome {
     let GuestResponse::Admitted(admission) = block_on(entrance.ask(&GuestRequest::Join { secret, key }))? else {
         return Err(Failure::new("the key server has given an unexpected answer"));
     };
-    let (credentials, cluster) = entrance.admitted(&applicant, &admission)?;
+    let (credentials, cluster) = Entrance::admitted(&applicant, &admission)?;
     credentials
         .save(&directory)
         .context("the token is used up, but the credentials are not saved")?;
@@ -90,7 +92,15 @@ pub(crate) fn run(arguments: &JoinArgs) -> Outcome {
         None => (CLUSTER_FILE, cluster),
     };
     let path = home.join(path);
-    if !path.exists() {
+    if path.exists() {
+        let meta = file.meta_addresses().map(|(id, address)| (NodeName::from(id), address));
+        for (server, address) in meta.chain(
+            file.key_addresses()
+                .map(|(id, at)| (NodeName::new(Role::Keys, id.0), at)),
+        ) {
+            config::move_server(&path, server, address)?;
+        }
+    } else {
         config::write(&path, &file)?;
     }
     let path = path.display();

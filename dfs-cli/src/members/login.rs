@@ -4,11 +4,13 @@
 use std::fs;
 use std::io::{IsTerminal, Read, Write};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use dfs_client::members::check_expiry;
-use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse, LoginChange, MemberKey, Provider};
+use dfs_common::wire::members::{
+    Confidential, GuestRequest, GuestResponse, LoginChange, MemberKey, Provider, ProviderOptions,
+};
 use dfs_common::{Principal, PrincipalKind, PrincipalName, Role, UserId};
 use dfs_crypto::Credentials;
 use dfs_crypto::certificate::Applicant;
@@ -55,7 +57,7 @@ pub(crate) fn login(arguments: &LoginArgs) -> Outcome {
     let GuestResponse::Admitted(admission) = answer else {
         return Err(Failure::new("the key server has given an unexpected answer"));
     };
-    let (credentials, cluster) = entrance.admitted(&applicant, &admission)?;
+    let (credentials, cluster) = Entrance::admitted(&applicant, &admission)?;
     credentials.save(&directory)?;
     let user = admission.user.map(|user| user.to_string()).unwrap_or_default();
     files::replace(&directory.join(USER_FILE), &user)?;
@@ -67,36 +69,43 @@ pub(crate) fn login(arguments: &LoginArgs) -> Outcome {
     Ok(Code::Ok)
 }
 
-/// The provider ends it when the code expires.
 async fn at_provider(entrance: &Entrance, key: MemberKey) -> Outcome<GuestResponse> {
     let prompt = match entrance.ask(&GuestRequest::BeginAtProvider).await? {
         GuestResponse::Prompt(prompt) => prompt,
         other => return Ok(other),
     };
-    let line = format!("Open {} and enter the code {}", prompt.url, prompt.user_code);
-    output::line(&line.replace(char::is_control, "?"));
-    let device_code = prompt.device_code;
+    output::line(&format!("Open {} and enter the code {}", prompt.url, prompt.user_code));
+    let (device_code, began) = (prompt.device_code, Instant::now());
     let request = GuestRequest::LogInByProvider { device_code, key };
-    loop {
-        tokio::time::sleep(Duration::from_secs(prompt.interval_s.clamp(2, 60).into())).await;
+    let mut pause = Duration::from_secs(prompt.interval_s.clamp(2, 60).into());
+    // A provider that answers says so itself when the code has expired.
+    while began.elapsed() < Duration::from_secs(prompt.expires_s.into()) + Duration::from_mins(1) {
+        tokio::time::sleep(pause).await;
         match entrance.ask(&request).await? {
             GuestResponse::Pending => {}
+            // RFC 8628, section 3.5.
+            GuestResponse::SlowDown => pause += Duration::from_secs(5),
             answer => return Ok(answer),
         }
     }
+    Err(Failure::new("the code has expired, and the provider does not answer"))
+}
+
+/// Like [`read_passphrase`]. A terminal asks twice.
+pub(crate) fn read_new_passphrase(prompt: &str) -> Outcome<Confidential> {
+    let first = read_passphrase(prompt)?;
+    if std::io::stdin().is_terminal() && read_passphrase("Again: ")? != first {
+        return Err(Failure::usage("the two passphrases differ"));
+    }
+    Ok(first)
 }
 
 /// Reads one line of standard input. A terminal does not show it.
-fn read_passphrase(prompt: &str) -> Outcome<Confidential> {
-    let input = std::io::stdin();
-    let line = if input.is_terminal() {
+pub(crate) fn read_passphrase(prompt: &str) -> Outcome<Confidential> {
+    let line = if std::io::stdin().is_terminal() {
         read_unseen(prompt)?
     } else {
-        input
-            .lines()
-            .next()
-            .transpose()
-            .context("the passphrase cannot be read")?
+        files::read_line().context("the passphrase cannot be read")?
     };
     line.map(Confidential)
         .ok_or_else(|| Failure::usage("standard input has no passphrase"))
@@ -139,7 +148,7 @@ pub(crate) fn whoami(cluster: &ClusterArgs) -> Outcome {
     check_expiry(&identity, now()).map_err(Failure::new)?;
     let name = identity.name;
     let who = match (name.role, UserId::of(name)) {
-        (_, Some(_)) => match fs::read_to_string(loaded.config.credentials.join(USER_FILE)) {
+        (_, Some(_)) => match files::read_text(&loaded.config.credentials.join(USER_FILE)) {
             Ok(user) => format!("{user} ({name}), a user"),
             Err(_) => format!("{name}, a user"),
         },
@@ -165,18 +174,32 @@ pub(crate) fn set(verb: &LoginVerb) -> Outcome {
         LoginVerb::Provider {
             issuer,
             client_id,
+            client_secret,
+            proxy,
             ca,
             cluster,
             ..
         } => block_on(async {
             let authorities = ca.as_deref().map(files::read_text).transpose()?;
+            let client_secret = client_secret
+                .as_deref()
+                .map(files::read_text)
+                .transpose()?
+                .map(Confidential);
+            let options = ProviderOptions {
+                client_secret,
+                proxy: proxy.clone().map(Confidential),
+            };
             let provider = issuer.clone().map(|issuer| Provider {
                 issuer,
                 client_id: client_id.clone(),
                 authorities,
             });
             let client = config::find(cluster)?.connect_admin().await?;
-            client.set_provider(provider).await.map_err(Failure::plain)?;
+            client
+                .set_provider_with(provider, options)
+                .await
+                .map_err(Failure::plain)?;
             client.close().await;
             output::line(match issuer {
                 Some(_) => "The provider answers. Next, for each user: dfs user subject NAME SUBJECT",

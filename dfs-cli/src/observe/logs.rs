@@ -21,7 +21,11 @@ pub(crate) fn run(arguments: &LogsArgs) -> Outcome {
             .into_iter()
             .map(|(_, label)| label)
             .collect();
-        let cursor = || arguments.since.map_or(Cursor::from(0), Cursor::since);
+        let cursor = || {
+            arguments
+                .since
+                .map_or(Cursor::from(0), |since| Cursor::since(since.seconds_ago()))
+        };
         let (mut own, mut relayed, mut silent) = (cursor(), cursor(), BTreeSet::new());
         loop {
             let mut lines = Vec::new();

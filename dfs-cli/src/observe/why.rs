@@ -13,7 +13,7 @@ use super::tree::{Hop, hops};
 use crate::args::WhyArgs;
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Table};
-use crate::place::on_a_mount_unseen;
+use crate::place::Place;
 use crate::runtime::block_on;
 
 /// A mount or a cluster that has just failed may not answer at all.
@@ -52,7 +52,7 @@ pub(crate) fn run(arguments: &WhyArgs) -> Outcome {
     let id: Option<TraceId> = arguments.what.as_ref().and_then(|what| what.to_str()?.parse().ok());
     let path = arguments.what.as_deref().filter(|_| id.is_none());
     let path = path
-        .map(|path| on_a_mount_unseen(path).map(|(path, _)| path))
+        .map(|path| Place::unseen(path).map(|place| place.path))
         .transpose()?;
     block_on(async {
         let mut sources = Sources::find(&arguments.show.cluster).await?;

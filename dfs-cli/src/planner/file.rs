@@ -1,7 +1,5 @@
 //! Reads topology files.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use dfs_planner::Topology;
@@ -15,13 +13,10 @@ const MAX_BYTES: u64 = 4 << 20;
 
 pub(crate) fn read(path: &Path) -> Outcome<Topology> {
     let failed = |why: String| Failure::usage(format!("{}: {why}", path.display()));
-    let mut text = String::new();
-    let file = File::open(path).map_err(|error| failed(error.to_string()))?;
-    let read = file.take(MAX_BYTES + 1).read_to_string(&mut text);
-    read.map_err(|error| failed(error.to_string()))?;
-    if text.len() as u64 > MAX_BYTES {
-        return Err(failed("is larger than 4 MiB: describe a part of the system".to_owned()));
-    }
+    let text = dfs_crypto::file::read_text(path, MAX_BYTES).map_err(|error| match error.kind() {
+        std::io::ErrorKind::FileTooLarge => failed("is larger than 4 MiB: describe a part of the system".to_owned()),
+        _ => failed(error.to_string()),
+    })?;
     toml::from_str(&text).map_err(|error| failed(explain(&error, &text)))
 }
 

@@ -131,7 +131,7 @@ fn print(view: &View, goal: &GoalArgs) {
         .down_a_year()
         .map_or("no time".to_owned(), |time| time.to_string());
     output::line(&format!("Target {}: down at most {allowed} a year.", goal.target));
-    output::line(&format!(
+    output::document(&format!(
         "Assumed of each node: {} until it fails, {} until it is back, so up {} of the time.\n",
         goal.mttf,
         goal.mttr,

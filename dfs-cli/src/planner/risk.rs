@@ -69,7 +69,7 @@ enum About {
 
 pub(crate) fn run(arguments: &RiskArgs) -> Outcome {
     if arguments.example {
-        output::line(EXAMPLE.trim_end());
+        output::document(EXAMPLE.trim_end());
         return Ok(Code::Ok);
     }
     let view = match &arguments.topology {
@@ -257,7 +257,7 @@ fn print(view: &View) {
     }
     if !view.stopped.is_empty() {
         let stopped = losses::describe(&view.stopped, view.chains);
-        output::line(&format!("\nStopped already: {stopped}"));
+        output::paragraph(&format!("Stopped already: {stopped}"));
     }
     output::line("");
     losses::print(&view.losses, view.words.rack, view.chains);

@@ -27,7 +27,7 @@ struct View {
 
 pub(crate) fn run(arguments: &ProfileArgs) -> Outcome {
     // A mount that hangs can be profiled too, so nothing on it is accessed.
-    let (_, entry) = place::on_a_mount_unseen(&arguments.path)?;
+    let entry = place::Place::unseen(&arguments.path)?.mount;
     let mount_point = entry.mount_point.display().to_string();
     let Some(process) = running::serving(&entry)? else {
         return Err(Failure::new(format!(

@@ -1,15 +1,18 @@
 //! The file of a recording: one [`Second`] a line, as JSON.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dfs_sla::{Second, Series};
 
 use crate::args::ClusterArgs;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::{config, files};
+
+/// The recording has no limit, since it is read line by line.
+const LINE_MAX_BYTES: u64 = 1 << 20;
 
 pub(super) fn path(given: Option<&Path>, cluster: &ClusterArgs) -> Outcome<PathBuf> {
     match given {
@@ -24,9 +27,22 @@ pub(super) fn read(path: &Path, first: i64) -> Outcome<(Series, u64)> {
     let file = File::open(path)
         .with_context(|| format!("no recording in {}; make one: dfs sla record --help", path.display()))?;
     let (mut series, mut damaged) = (Series::default(), 0);
-    for line in BufReader::new(file).split(b'\n') {
-        let line = line.with_context(|| path.display().to_string())?;
-        match serde_json::from_slice::<Second>(&line) {
+    let (mut file, mut line) = (BufReader::new(file), Vec::new());
+    loop {
+        line.clear();
+        let read = (&mut file).take(LINE_MAX_BYTES).read_until(b'\n', &mut line);
+        match read.with_context(|| path.display().to_string())? as u64 {
+            0 => break,
+            LINE_MAX_BYTES => {
+                return Err(Failure::new(format!(
+                    "{} is no recording: it has a line of over 1 MiB",
+                    path.display()
+                )));
+            }
+            _ => {}
+        }
+        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii();
+        match serde_json::from_slice::<Second>(line) {
             Ok(second) if second.second >= first => series.add(second),
             Err(_) if !line.is_empty() => damaged += 1,
             _ => {}

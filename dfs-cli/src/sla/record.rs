@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::io::{self, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -53,9 +53,17 @@ impl Clock {
 }
 
 pub(super) fn run(arguments: &RecordArgs) -> Outcome {
-    let (directory, _) = place::on_a_mount(&arguments.directory)?;
+    let directory = place::Place::of_directory(&arguments.directory)?.path;
     let probed = directory.join(format!(".dfs-probe-{:x}", dfs_tasks::trace::process()));
-    probe(&probed).with_context(|| format!("cannot probe in {}", directory.display()))?;
+    let mut probe = Probe {
+        path: probed.clone(),
+        file: None,
+        count: 0,
+    };
+    let _removal = Removal(probed);
+    probe
+        .run()
+        .with_context(|| format!("cannot probe in {}", directory.display()))?;
     let path = super::file::path(arguments.file.as_deref(), &arguments.cluster)?;
     files::make_directory(
         path.parent()
@@ -84,8 +92,8 @@ pub(super) fn run(arguments: &RecordArgs) -> Outcome {
             Arc::new(Probes::default()),
             Clock(moment::now().to_parts().0, Instant::now()),
         );
-        let (counted, name) = (Arc::clone(&probes), probed.clone());
-        std::thread::spawn(move || keep_probing(&name, &counted));
+        let counted = Arc::clone(&probes);
+        std::thread::spawn(move || keep_probing(probe, &counted));
         let ended = tokio::select! {
             failed = record_probes(&probes, clock, &append) => failed,
             failed = record_requests(sources, clock, &append) => failed,
@@ -95,28 +103,55 @@ pub(super) fn run(arguments: &RecordArgs) -> Outcome {
     })
 }
 
-fn probe(path: &Path) -> io::Result<()> {
-    let content = [0x5a; 4_096];
-    let mut file = File::create(path)?;
-    file.write_all(&content)?;
-    file.sync_all()?;
-    // Past the kernel's cache.
-    let mut again = File::options()
-        .read(true)
-        .custom_flags(OFlags::DIRECT.bits().cast_signed())
-        .open(path)?;
-    let mut read = [0; 4_096];
-    again.read_exact(&mut read)?;
-    fs::remove_file(path)?;
-    (read == content)
-        .then_some(())
-        .ok_or_else(|| io::Error::other("it has read other bytes than it wrote"))
+/// One file that stays open. Making, opening and removing files would fill the audit trail.
+struct Probe {
+    path: PathBuf,
+    file: Option<File>,
+    count: u8,
 }
 
-fn keep_probing(path: &Path, probes: &Probes) {
+impl Probe {
+    fn run(&mut self) -> io::Result<()> {
+        // Past the kernel's cache.
+        let direct = OFlags::DIRECT.bits().cast_signed();
+        let open = || {
+            File::options()
+                .create(true)
+                .truncate(false)
+                .read(true)
+                .write(true)
+                .custom_flags(direct)
+                .open(&self.path)
+        };
+        let file = self.file.take().map_or_else(open, Ok)?;
+        self.count = self.count.wrapping_add(1);
+        let (content, mut read) = ([self.count; 4_096], [0; 4_096]);
+        file.write_all_at(&content, 0)?;
+        file.sync_all()?;
+        file.read_exact_at(&mut read, 0)?;
+        if read != content {
+            return Err(io::Error::other("it has read other bytes than it wrote"));
+        }
+        self.file = Some(file);
+        Ok(())
+    }
+}
+
+/// Removes the probe's file at the end, unless the mount hangs.
+struct Removal(PathBuf);
+
+impl Drop for Removal {
+    fn drop(&mut self) {
+        let (path, (done, removed)) = (self.0.clone(), std::sync::mpsc::sync_channel(1));
+        std::thread::spawn(move || done.send(fs::remove_file(path).is_ok()));
+        let _ = removed.recv_timeout(SECOND);
+    }
+}
+
+fn keep_probing(mut probe: Probe, probes: &Probes) {
     loop {
         let begun = Instant::now();
-        let outcome = if probe(path).is_ok() {
+        let outcome = if probe.run().is_ok() {
             &probes.succeeded
         } else {
             &probes.failed

@@ -30,9 +30,11 @@ struct View<'a> {
 
 pub(super) fn run(arguments: &SlaArgs) -> Outcome {
     let path = super::file::path(arguments.file.as_deref(), &arguments.show.cluster)?;
-    let now = moment::now().to_parts().0;
-    let (series, damaged_lines) =
-        super::file::read(&path, arguments.since.map_or(i64::MIN, |since| now - i64::from(since)))?;
+    let now = moment::now();
+    let (series, damaged_lines) = super::file::read(
+        &path,
+        arguments.since.map_or(i64::MIN, |since| since.before(now).to_parts().0),
+    )?;
     let Some((first, last)) = series.seconds().next().zip(series.seconds().next_back()) else {
         return Err(Failure::new(format!("{} has nothing of that period", path.display())));
     };
@@ -96,13 +98,13 @@ fn downtime(events: &[HealthEvent], (from, to): (i64, i64)) -> (u64, f64) {
 }
 
 fn table<const N: usize>(title: &str, head: [&str; N], rows: impl IntoIterator<Item = [String; N]>) {
-    output::line(&format!(
+    output::document(&format!(
         "\n## {title}\n\n| {} |\n|{}",
         head.join(" | "),
         "---|".repeat(N)
     ));
     for row in rows {
-        output::line(&output::harmless(&format!("| {} |", row.join(" | "))));
+        output::line(&format!("| {} |", row.join(" | ")));
     }
 }
 
@@ -188,7 +190,7 @@ fn print_failures(view: &View<'_>) {
         ["of", "count", "MTBF in hours", "90 % interval", "MTTR in seconds"],
         kinds.map(failures),
     );
-    output::line(&format!(
+    output::document(&format!(
         "\n## What this covers\n\n\
          - A second is up if a probe has succeeded in it and none has failed. So a stall of less than a\n  \
          second is not seen, and one of two seconds always is.\n\

@@ -26,22 +26,33 @@ impl Trash {
         }
     }
 
+    /// Without the entries whose place is unknown, and so may be outside a mount of a subdirectory.
+    pub(super) fn placed(&self) -> Self {
+        Self::new(
+            self.entries
+                .values()
+                .filter(|entry| self.path(entry).is_some())
+                .cloned()
+                .collect(),
+        )
+    }
+
     pub(super) fn get(&self, inode: InodeId) -> Option<&TrashEntry> {
         self.entries.get(&inode)
     }
 
-    /// Its path in the file system, without a slash at the beginning. `None` if its directory is
+    /// Its path from the mount point, without a slash at the beginning. `None` if its directory is
     /// neither in the file system nor in the trash.
     pub(super) fn path(&self, entry: &TrashEntry) -> Option<PathBuf> {
         let mut names = vec![entry.name.as_bytes()];
         let mut last = entry;
-        while last.directory_path.is_none() {
+        while last.relative_path.is_none() {
             // A directory is removed after its entries, so there is no circle. The limit protects
             // against wrong answers.
             last = self.get(last.directory).filter(|_| names.len() <= self.entries.len())?;
             names.push(last.name.as_bytes());
         }
-        let mut path = last.directory_path.clone().unwrap_or_default();
+        let mut path = last.relative_path.clone().unwrap_or_default();
         for name in names.iter().rev() {
             path.push(b'/');
             path.extend(*name);
@@ -75,6 +86,14 @@ impl Trash {
         let is_there = |entry: &&TrashEntry| self.path(entry).is_some_and(|found| found == path);
         let found = self.entries.values().filter(is_there);
         found.max_by_key(|entry| (entry.removed_at, entry.id))
+    }
+
+    /// Like [`Self::below`], but only the last one at each path, and in the order of the paths.
+    pub(super) fn last_below(&self, directory: &Path) -> BTreeMap<PathBuf, &TrashEntry> {
+        self.below(directory)
+            .into_iter()
+            .filter_map(|entry| Some((self.path(entry)?, entry)))
+            .collect()
     }
 
     /// Everything that was removed from this directory.
@@ -122,7 +141,8 @@ mod tests {
                 inode: InodeId(inode),
             },
             directory: InodeId(directory),
-            directory_path: path.map(|path| path.as_bytes().to_vec()),
+            directory_path: None,
+            relative_path: path.map(|path| path.as_bytes().to_vec()),
             name: ValidName::new(name).unwrap(),
             kind: FileKind::Regular,
             length_bytes: 1,

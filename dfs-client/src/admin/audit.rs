@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::audit::{AuditAnswer, AuditRequest, AuditSettings};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::{InodeId, MetaId, Result};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -39,18 +39,31 @@ impl AdminClient {
     }
 
     pub async fn audit_settings(&self) -> Result<AuditSettings> {
-        self.settings(AuditRequest::Settings).await
-    }
-
-    pub async fn set_audit(&self, settings: AuditSettings) -> Result<AuditSettings> {
-        self.settings(AuditRequest::Set(settings)).await
-    }
-
-    async fn settings(&self, request: AuditRequest) -> Result<AuditSettings> {
-        match self.ask_audit(request).await? {
+        match self.ask_audit(AuditRequest::Settings).await? {
             AuditAnswer::Settings(settings) => Ok(settings),
             _ => Err(mismatch("metadata server")),
         }
+    }
+
+    pub async fn set_audit(&self, settings: AuditSettings) -> Result<AuditSettings> {
+        let what = || "the settings of the audit trail".to_owned();
+        self.have_done(&Update::SetAudit(settings).once(), Duration::ZERO, &what)
+            .await?;
+        Ok(settings)
+    }
+
+    /// Health warns when the trail reaches back less than this many days.
+    pub async fn audit_days(&self) -> Result<u32> {
+        match self.ask_audit(AuditRequest::Days).await? {
+            AuditAnswer::Days(days) => Ok(days),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+
+    pub async fn set_audit_days(&self, days: u32) -> Result<()> {
+        let what = || "the settings of the audit trail".to_owned();
+        self.have_done(&Update::SetAuditDays(days).once(), Duration::ZERO, &what)
+            .await
     }
 
     /// Makes a checkpoint of all records so far, and has every metadata server sign it.

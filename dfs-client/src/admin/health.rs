@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::health::HealthRequest;
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::{HealthCode, HealthEvent, Result};
 use tokio::time::Instant;
 
@@ -31,7 +31,7 @@ impl AdminClient {
     /// Mutes findings with this code for so many seconds. 0 unmutes them.
     pub async fn mute(&self, code: HealthCode, seconds: u32) -> Result<()> {
         let what = || format!("muting of {code}");
-        let request = MetaRequest::Health(HealthRequest::Mute { code, seconds });
+        let request = Update::Mute { code, seconds }.once();
         self.have_done(&request, Duration::ZERO, &what).await
     }
 }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{KeyRequest, KeyResponse, KeyServerStatus, Master, PublicKey};
-use dfs_common::wire::members::{Invitation, LoginChange, MemberRequest, Provider};
+use dfs_common::wire::keys::{KeyRequest, KeyResponse, KeyServerStatus, KeyUpdate, Master, PublicKey};
+use dfs_common::wire::members::{Invitation, LoginChange, Provider, ProviderOptions};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices, Update};
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
-use dfs_common::{ErrorCode, KekVersion, MetaId, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
+use dfs_common::{ErrorCode, KekVersion, MetaId, MetaPlace, NodeName, PrincipalName, Result, Role, UserId, VolumeId};
 use dfs_crypto::{BlockCipher, Keyring, MasterKey};
 use dfs_net::GroupLeader;
 use tokio::task::JoinSet;
@@ -61,7 +62,7 @@ impl AdminClient {
 
     /// Asks all key servers at once, so it works without a quorum.
     pub async fn key_servers(&self) -> Result<BTreeMap<MetaId, Result<KeyServerStatus>>> {
-        let service = Arc::new(self.key_service()?);
+        let service = Arc::new(self.find_key_service().await?);
         let mut asked = JoinSet::new();
         for id in service.ids() {
             let service = Arc::clone(&service);
@@ -79,11 +80,11 @@ impl AdminClient {
     /// Returns the versions that the key service will destroy in the background, and their volume.
     pub async fn retire_keys(&self, what: Retirement) -> Result<(VolumeId, BTreeSet<KekVersion>)> {
         let request = match what {
-            Retirement::Rotate(volume) => KeyRequest::Rotate(volume),
-            Retirement::Shred(inode) => KeyRequest::Shred(inode),
-            Retirement::ShredVolume(volume) => KeyRequest::ShredVolume(volume),
+            Retirement::Rotate(volume) => KeyUpdate::Rotate(volume),
+            Retirement::Shred(inode) => KeyUpdate::Shred(inode),
+            Retirement::ShredVolume(volume) => KeyUpdate::ShredVolume(volume),
         };
-        match self.ask_key_service(&request).await? {
+        match self.update_keys(request).await? {
             KeyResponse::Retiring(volume, versions) => Ok((volume, versions)),
             _ => Err(mismatch("key server")),
         }
@@ -91,7 +92,7 @@ impl AdminClient {
 
     /// From now on, the owners of this key can restore the master key, and no earlier custodians.
     pub async fn set_custodians(&self, key: PublicKey) -> Result<()> {
-        self.ask_key_service(&KeyRequest::SetCustodians(key)).await.map(drop)
+        self.update_keys(KeyUpdate::SetCustodians(key)).await.map(drop)
     }
 
     /// Gives the master key to one server, whose status names `recipient`.
@@ -111,7 +112,7 @@ impl AdminClient {
 
     /// Rotates the keys of the volumes that this member has fetched, and returns those volumes.
     pub async fn rotate_held(&self, name: NodeName) -> Result<BTreeSet<VolumeId>> {
-        match self.ask_about_members(MemberRequest::RotateHeld(name)).await? {
+        match self.update_keys(KeyUpdate::RotateHeld(name)).await? {
             KeyResponse::Rotating(volumes) => Ok(volumes),
             _ => Err(mismatch("key server")),
         }
@@ -119,19 +120,24 @@ impl AdminClient {
 
     /// Returns the name of the machine that may join.
     pub async fn invite(&self, invitation: Invitation) -> Result<NodeName> {
-        match self.ask_about_members(MemberRequest::Invite(invitation)).await? {
+        match self.update_keys(KeyUpdate::Invite(invitation)).await? {
             KeyResponse::Invited(name) => Ok(name),
             _ => Err(mismatch("key server")),
         }
     }
 
     pub async fn set_login(&self, user: UserId, name: PrincipalName, change: LoginChange) -> Result<()> {
-        let request = MemberRequest::SetLogin { user, name, change };
-        self.ask_about_members(request).await.map(drop)
+        let request = KeyUpdate::SetLogin { user, name, change };
+        self.update_keys(request).await.map(drop)
     }
 
     pub async fn set_provider(&self, provider: Option<Provider>) -> Result<()> {
-        self.ask_about_members(MemberRequest::SetProvider(provider))
+        self.set_provider_with(provider, ProviderOptions::default()).await
+    }
+
+    /// Like [`Self::set_provider`], with a client secret or a proxy.
+    pub async fn set_provider_with(&self, provider: Option<Provider>, options: ProviderOptions) -> Result<()> {
+        self.update_keys(KeyUpdate::SetProvider(provider, options))
             .await
             .map(drop)
     }
@@ -143,11 +149,46 @@ impl AdminClient {
         }
     }
 
-    async fn ask_about_members(&self, request: MemberRequest) -> Result<KeyResponse> {
-        self.ask_key_service(&KeyRequest::Member(request)).await
+    /// Like [`Self::move_meta`], for a key server.
+    pub async fn move_key_server(&self, server: MetaId, place: MetaPlace) -> Result<()> {
+        let server = NodeName::new(Role::Keys, server.0);
+        let what = || format!("moving {server}");
+        self.have_done(&Update::MoveServer { server, place }.once(), self.deadline, &what)
+            .await
     }
 
-    async fn ask_key_service(&self, request: &KeyRequest) -> Result<KeyResponse> {
-        self.key_service()?.ask(request, Instant::now() + CHANGE_DEADLINE).await
+    pub(super) async fn update_keys(&self, update: KeyUpdate) -> Result<KeyResponse> {
+        self.ask_key_service(&update.once()).await
+    }
+
+    pub(super) async fn ask_key_service(&self, request: &KeyRequest) -> Result<KeyResponse> {
+        self.find_key_service()
+            .await?
+            .ask(request, Instant::now() + CHANGE_DEADLINE)
+            .await
+    }
+
+    /// Where the key servers are now.
+    pub async fn key_server_addresses(&self) -> Result<Vec<(MetaId, std::net::SocketAddr)>> {
+        Ok(self.find_key_service().await?.addresses())
+    }
+
+    /// The configuration may be older than a move. Without a metadata leader, it has to do.
+    async fn find_key_service(&self) -> Result<GroupLeader> {
+        let service = self.key_service()?;
+        let (until, what) = (Instant::now() + STATUS_DEADLINE, || {
+            "the key servers' addresses".to_owned()
+        });
+        let moved = self
+            .leader
+            .ask(&MetaRequest::KeyServers, until, Duration::ZERO, &what)
+            .await;
+        if let Ok(MetaResponse::KeyServers(key_servers)) = moved {
+            self.network.hear(&Notices {
+                key_servers,
+                ..Notices::default()
+            });
+        }
+        Ok(service)
     }
 }

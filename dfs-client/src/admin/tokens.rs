@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::{Result, TokenId, TokenInfo, TokenRequest};
 
 use super::{AdminClient, mismatch};
@@ -12,7 +12,7 @@ impl AdminClient {
     /// that.
     pub async fn issue_token(&self, request: TokenRequest, within: Option<String>) -> Result<String> {
         match self
-            .ask_about_users(&MetaRequest::IssueToken { request, within })
+            .ask_about_users(&Update::IssueToken { request, within }.once())
             .await?
         {
             MetaResponse::TokenIssued(token) => Ok(token),
@@ -31,7 +31,7 @@ impl AdminClient {
     /// When this returns, the mounts that used the token have lost their access.
     pub async fn revoke_token(&self, id: TokenId) -> Result<()> {
         let what = || format!("the revocation of token {id}");
-        self.have_done(&MetaRequest::RevokeToken(id), Duration::ZERO, &what)
+        self.have_done(&Update::RevokeToken(id).once(), Duration::ZERO, &what)
             .await
     }
 

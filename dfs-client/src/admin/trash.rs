@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::{
     Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, WrappedKey,
 };
@@ -16,27 +16,43 @@ use crate::keys::Keys;
 /// Entries in one request.
 const PAGE: u32 = 512;
 
+const SESSION_USE: Duration = Duration::from_secs(10);
+
 const ROOT: Caller = Caller { uid: 0, gid: 0 };
 
 /// An entry of the trash, with the directory and the name that it is to get.
 type Thing = (TrashId, InodeId, ValidName);
 
 impl AdminClient {
-    /// Everything in the trash, in the order in which it is removed for good.
+    /// Everything in the trash, in the order in which it is removed for good. After
+    /// [`Self::below`], only what was removed below that directory, or from an unknown place. Users get
+    /// only what they own or have removed.
     pub async fn trash(&self) -> Result<Vec<TrashEntry>> {
-        let mut all: Vec<TrashEntry> = Vec::new();
-        let mut after = None;
+        let (mut all, mut after) = (Vec::new(), None);
         loop {
-            let request = MetaRequest::Trash { after, limit: PAGE };
-            match self.ask(&request, "the trash").await? {
-                MetaResponse::Trash { entries, next } => {
+            // A session expires after a while.
+            let until = Instant::now() + SESSION_USE;
+            let is_done = self.in_session(async |session| {
+                while Instant::now() < until {
+                    let request = MetaRequest::Trash {
+                        session,
+                        top: self.top,
+                        after,
+                        limit: PAGE,
+                    };
+                    let MetaResponse::Trash { entries, next } = self.ask(&request, "the trash").await? else {
+                        return Err(mismatch("metadata server"));
+                    };
                     all.extend(entries);
                     after = next;
                     if after.is_none() {
-                        return Ok(all);
+                        return Ok(true);
                     }
                 }
-                _ => return Err(mismatch("metadata server")),
+                Ok(false)
+            });
+            if is_done.await? {
+                return Ok(all);
             }
         }
     }
@@ -120,7 +136,7 @@ impl AdminClient {
     /// Removes these entries for good.
     pub async fn empty_trash(&self, entries: &[TrashId]) -> Result<()> {
         for entries in entries.chunks(PAGE as usize) {
-            let request = MetaRequest::EmptyTrash(entries.to_vec());
+            let request = Update::EmptyTrash(entries.to_vec()).once();
             match self.ask(&request, "emptying the trash").await? {
                 MetaResponse::Administered => {}
                 _ => return Err(mismatch("metadata server")),

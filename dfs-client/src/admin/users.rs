@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::members::Revoked;
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::{NodeName, PrincipalChange, PrincipalName, Principals, Result, UserId};
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ impl AdminClient {
     /// Returns the number of a principal that it has added. One that it has disabled or removed has
     /// lost all access when this returns.
     pub async fn change_principals(&self, change: PrincipalChange) -> Result<Option<UserId>> {
-        match self.ask_about_users(&MetaRequest::ChangePrincipals(change)).await? {
+        match self.ask_about_users(&Update::ChangePrincipals(change).once()).await? {
             MetaResponse::UserAdded(id) => Ok(Some(id)),
             MetaResponse::Administered => Ok(None),
             _ => Err(mismatch("metadata server")),
@@ -33,7 +33,8 @@ impl AdminClient {
     /// returns.
     pub async fn revoke(&self, name: NodeName) -> Result<()> {
         let what = || format!("the revocation of {name}");
-        self.have_done(&MetaRequest::Revoke(name), Duration::ZERO, &what).await
+        self.have_done(&Update::Revoke(name).once(), Duration::ZERO, &what)
+            .await
     }
 
     pub async fn revoked(&self) -> Result<Revoked> {

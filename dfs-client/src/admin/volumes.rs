@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::{Account, InodeId, Quota, Result, VolumeChange, VolumeId, VolumeInfo};
 
 use super::{AdminClient, mismatch};
@@ -33,7 +33,7 @@ impl AdminClient {
 
     pub async fn set_volume(&self, directory: InodeId, change: VolumeChange) -> Result<()> {
         let what = || format!("a change of the volume at inode {directory}");
-        let request = MetaRequest::SetVolume { directory, change };
+        let request = Update::SetVolume { directory, change }.once();
         self.have_done(&request, Duration::ZERO, &what).await
     }
 }

@@ -84,7 +84,7 @@ impl Client {
         let routing = Arc::new(RoutingCache::new());
         let own = Introduction {
             label: options.label.clone(),
-            token: options.token,
+            token: options.token.clone(),
         };
         let service = network.group(Role::Keys, options.config.key_addresses());
         let keys = Keys::new(cluster, options.keyring, service);
@@ -117,6 +117,7 @@ impl Client {
         start_tasks(&mount, &routing, &leader, &stop);
         let client = Self {
             shared: Arc::new(Shared {
+                identity: (cluster, options.token),
                 mount,
                 leader,
                 network,

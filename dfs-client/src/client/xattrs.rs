@@ -16,6 +16,10 @@ impl Client {
             self.sync_all().await?;
             return Ok(b"durable".to_vec());
         }
+        if name == dfs_common::policy::MOUNT_ATTRIBUTE.as_bytes() {
+            let (cluster, token) = &self.shared.identity;
+            return Ok(format!("{cluster} {inode} {}", token.as_deref().unwrap_or_default()).into_bytes());
+        }
         if name == ACCESS_ATTRIBUTE.as_bytes() {
             let read = NamespaceRead::Access { inode, user: None };
             return match self.ask(read).await? {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::conflict::ConflictEntry;
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::{Conflict, ConflictId, ConflictState, ErrorCode, InodeId, Resolution, Result};
 use tokio::time::Instant;
 
@@ -104,12 +104,13 @@ impl Client {
     /// `NotFound` if the file is gone. Otherwise the group's reason, for example that the conflict
     /// is resolved already.
     pub async fn record_resolution(&self, inode: InodeId, id: ConflictId, how: Resolution, by: &str) -> Result<()> {
-        let request = MetaRequest::ResolveConflict {
+        let request = Update::ResolveConflict {
             inode,
             conflict: id,
             how,
             by: by.to_owned(),
-        };
+        }
+        .once();
         let what = || format!("resolution of conflict {id}");
         let deadline = self.mount().deadline();
         let answer = self.leader().ask(&request, deadline, Duration::ZERO, &what).await;

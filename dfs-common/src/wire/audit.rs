@@ -7,6 +7,9 @@ use crate::id::{InodeId, NodeName};
 /// Size of the records that are kept, unless an administrator sets another one.
 pub const AUDIT_KEPT_BYTES: u64 = 64 << 20;
 
+/// How many days the trail should reach back, unless an administrator sets another number.
+pub const AUDIT_DAYS: u32 = 30;
+
 /// What is recorded and kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditSettings {
@@ -34,7 +37,8 @@ pub enum AuditRequest {
     /// The present paths of inodes, as far as they are quickly found.
     Paths(Vec<InodeId>),
     Settings,
-    Set(AuditSettings),
+    /// How many days the trail should reach back.
+    Days,
     /// Makes a checkpoint of all records so far.
     Checkpoint,
     /// The mount of a user has refused to open a file.
@@ -61,6 +65,7 @@ pub enum AuditAnswer {
     /// One for each inode.
     Paths(Vec<Option<Vec<u8>>>),
     Settings(AuditSettings),
+    Days(u32),
     /// The number of its records.
     Checkpoint(u64),
     Noted,

@@ -8,8 +8,6 @@ use crate::health::{HealthCode, HealthEvent};
 pub enum HealthRequest {
     /// The events of the last `within_seconds`, from this number on.
     Events { from: u64, within_seconds: u32 },
-    /// Mutes findings with this code for this time. 0: unmutes them.
-    Mute { code: HealthCode, seconds: u32 },
 }
 
 /// A part of the history, oldest first.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::members::Revoked;
+use super::members::{Addresses, Revoked};
 use crate::chain::RoutingTable;
 use crate::id::{InodeId, KeyRevision, MetaId, RoutingVersion, SessionId};
 use crate::time::Timestamp;
@@ -79,8 +79,10 @@ pub struct KeepAliveAnswer {
 pub struct Notices {
     /// Volumes in which it reports each open for reading.
     pub recorded: BTreeSet<VolumeId>,
-    /// Storage nodes that it refuses.
+    /// Storage nodes and key servers that it refuses.
     pub revoked: Revoked,
+    /// Key servers that have moved.
+    pub key_servers: Addresses,
 }
 
 /// Interval at which a client renews its session.

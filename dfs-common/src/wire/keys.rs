@@ -8,8 +8,12 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::members::{MemberEvent, MemberKey, MemberRequest, Validity};
+use super::backup::{BackupLock, BackupPlan, BackupRecord, KnownBackups};
+pub use super::key_report::{CheckIn, KEY_REPORT_MS, KeyReport, LogMark};
+use super::members::{Invitation, LoginChange, MemberEvent, MemberKey, Provider, ProviderOptions, Validity};
 use super::namespace::WrappedKey;
+use super::update::{Once, UpdateId};
+use crate::access::{PrincipalName, UserId};
 use crate::error::Error;
 use crate::id::{CertificateIssue, DataId, InodeId, KekVersion, KeyRevision, MetaId, NodeName, SessionId};
 use crate::time::Timestamp;
@@ -22,9 +26,6 @@ pub const FILE_KEYS_MAX: usize = 128;
 
 /// Most versions of one volume's KEK that exist at a time.
 pub const KEK_VERSIONS_MAX: usize = 2_048;
-
-/// Interval at which a key server reports to the metadata leader.
-pub const KEY_REPORT_MS: u64 = 2_000;
 
 /// An X25519 key, to which an [`Envelope`] is sealed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,15 +91,15 @@ pub enum KeyRequest {
     // Administrators.
     /// What this server knows. Every server answers, also without a quorum. Key servers ask too.
     Status,
-    /// Every server answers.
-    /// Begins a new version, and retires all earlier ones.
-    Rotate(VolumeId),
-    /// Erases a file's wrapped key, and retires the version that has wrapped it.
-    Shred(InodeId),
-    /// Erases the wrapped keys of all files in a volume, and retires all its versions.
-    ShredVolume(VolumeId),
-    /// Begins a new master key, with a copy for these custodians.
-    SetCustodians(PublicKey),
+    Update(Once<KeyUpdate>),
+    /// A piece of a backup. The first request with this id makes it.
+    Backup {
+        id: UpdateId,
+        lock: BackupLock,
+        offset: u64,
+    },
+    /// The backups that are known, with what they have of this volume.
+    Backups(VolumeId),
     /// A master key for this server, sealed to [`KeyServerStatus::recipient`]. It comes from the
     /// leader before it is used, or from the custodians.
     Store {
@@ -117,9 +118,47 @@ pub enum KeyRequest {
         body: Vec<u8>,
     },
 
-    Member(MemberRequest),
+    /// A new certificate for the sender. Every server answers, also without a quorum.
+    Renew(MemberKey),
     /// For administrators.
     Observe(super::observe::Question),
+}
+
+/// A change that an administrator asks the key service for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyUpdate {
+    /// Begins a new version, and retires all earlier ones.
+    Rotate(VolumeId),
+    /// Erases a file's wrapped key, and retires the version that has wrapped it.
+    Shred(InodeId),
+    /// Erases the wrapped keys of all files in a volume, and retires all its versions.
+    ShredVolume(VolumeId),
+    /// Begins a new master key, with a copy for these custodians.
+    SetCustodians(PublicKey),
+    Invite(Invitation),
+    SetLogin {
+        user: UserId,
+        name: PrincipalName,
+        change: LoginChange,
+    },
+    SetProvider(Option<Provider>, ProviderOptions),
+    /// Rotates the keys of all volumes that this member has fetched.
+    RotateHeld(NodeName),
+    /// This backup is durable.
+    BackupStored(BackupRecord),
+    /// The backup at this place no longer exists.
+    ForgetBackup(String),
+    /// `None` ends the automatic backups.
+    AutomateBackups(Option<BackupPlan>),
+}
+
+impl KeyUpdate {
+    /// A new request. To repeat it, send the result again.
+    #[must_use]
+    pub fn once(self) -> KeyRequest {
+        let id = UpdateId::fresh();
+        KeyRequest::Update(Once { id, what: self })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,6 +184,9 @@ pub enum KeyResponse {
     Invited(NodeName),
     Rotating(BTreeSet<VolumeId>),
     Observed(super::observe::Answer),
+    /// An empty piece ends it.
+    Backup(Vec<u8>),
+    Backups(KnownBackups),
 }
 
 /// The KEKs of one volume.
@@ -175,17 +217,6 @@ impl fmt::Display for WrapperKind {
     }
 }
 
-/// The condition of one key server, for `dfs health`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyReport {
-    pub wrapper: WrapperKind,
-    /// Why the last call to the wrapper failed. `None`: it worked.
-    pub wrapper_fault: Option<String>,
-    /// It leads, and has the master key.
-    pub serves: bool,
-    pub has_custodians: bool,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyServerStatus {
     pub report: KeyReport,
@@ -197,7 +228,8 @@ pub struct KeyServerStatus {
     pub has_master: bool,
     /// Its copy of that key for the custodians.
     pub for_custodians: Option<Envelope>,
-    /// Generations of master keys that its wrapper may be able to open.
+    /// Generations of master keys that its wrapper may be able to open, or that are in its
+    /// automatic backup.
     pub generations: BTreeSet<u64>,
     /// It has `files.key`, so the cluster had files before it had a key service.
     pub has_files_key: bool,
@@ -240,13 +272,14 @@ pub struct Progress {
     pub skipped: u64,
     /// What it waits for, for people.
     pub waits_for: Option<String>,
+    /// It goes on only after somebody has made a backup.
+    pub needs_backup: bool,
 }
 
 /// What a key server asks of the metadata leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyServerRequest {
-    /// With the public key with which the key service signs tokens.
-    Report(KeyReport, MemberKey),
+    Report(Box<CheckIn>),
     /// What a token says that `asker` wants to have signed.
     Claims {
         asker: NodeName,
@@ -256,11 +289,6 @@ pub enum KeyServerRequest {
     Permit {
         asker: NodeName,
         claim: KeyClaim,
-    },
-    /// Adds a record to the audit trail.
-    Record {
-        asker: NodeName,
-        event: KeyEvent,
     },
     /// The key server has refused a request.
     Refused {
@@ -288,6 +316,13 @@ pub enum KeyServerRequest {
     Issue(NodeName),
     /// A caller without a certificate was refused.
     RefusedGuest(String),
+    /// Files may get keys that this version wraps. No later report lowers it.
+    Issued {
+        volume: VolumeId,
+        version: KekVersion,
+    },
+    /// The [`KekRange`] of every volume that has had keys.
+    Ranges,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -308,8 +343,19 @@ pub enum KeyServerAnswer {
     /// The answer to a report.
     Validity(Validity),
     Issue(CertificateIssue),
-    /// The answer to a permit and to a new floor. 0: the volume has never had keys.
-    Floor(KekVersion),
+    /// The answer to a permit, a new floor and an issued version.
+    Range(KekRange),
+    Ranges(BTreeMap<VolumeId, KekRange>),
+}
+
+/// What the metadata group knows about the versions of a volume's KEK. It outlasts the key servers,
+/// so they notice by it that they have lost versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KekRange {
+    /// No further file gets a lower version. 0: the volume has never had keys.
+    pub floor: KekVersion,
+    /// No file has a higher one.
+    pub highest: KekVersion,
 }
 
 /// Sessions below `later` must reach this revision. Later ones have never had older keys.
@@ -348,6 +394,8 @@ pub enum KeyEvent {
     SetCustodians,
     Recover,
     Member(MemberEvent),
+    /// Says what was done with backups.
+    Backup(String),
 }
 
 /// Writes versions for people: `2, 5 to 9`.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::members::Revoked;
+use super::members::{Addresses, Revoked};
 use crate::access::AccessKey;
 use crate::id::SessionId;
 
@@ -18,6 +18,8 @@ pub struct LiveSessions {
     /// The key of users' capabilities. `None`: the cluster has no users.
     pub access: Option<AccessKey>,
     pub revoked: Revoked,
+    /// Key servers that have moved.
+    pub key_servers: Addresses,
 }
 
 impl LiveSessions {
@@ -37,6 +39,7 @@ impl LiveSessions {
             .chain(self.live.iter().map(|session| session.0))
             .chain(self.revoked.values().map(|issue| issue.0.into()))
             .flat_map(u64::to_le_bytes)
+            .chain(self.key_servers.values().flat_map(|at| at.to_string().into_bytes()))
             .fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
                 (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
             })

@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::{PrincipalName, UserId};
+use super::keys::LogMark;
+use crate::access::PrincipalName;
 use crate::error::Error;
 use crate::id::{CertificateIssue, MetaId, NodeName, Role};
 use crate::time::Timestamp;
@@ -18,19 +19,26 @@ pub const REVOKED_MAX: usize = 4_096;
 /// For each name with revoked certificates, the lowest issue that is valid.
 pub type Revoked = BTreeMap<NodeName, CertificateIssue>;
 
+/// Where the servers of one group are.
+pub type Addresses = BTreeMap<MetaId, SocketAddr>;
+
 /// The Ed25519 key that a certificate is wanted for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberKey(pub [u8; 32]);
 
-/// What a key server must know of the cluster: which certificates are valid, and where the
-/// metadata servers are.
+/// What a key server must know of the cluster: which certificates are valid, where the
+/// servers are, and how far its own group has come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Validity {
     /// The time of the metadata group.
     pub time: Timestamp,
     /// With the metadata servers that were replaced.
     pub revoked: Revoked,
-    pub meta: BTreeMap<MetaId, SocketAddr>,
+    pub meta: Addresses,
+    /// Only those that have moved.
+    pub key_servers: Addresses,
+    /// What the last leader of the key servers has reported as committed.
+    pub committed: LogMark,
 }
 
 /// A text that no log may show.
@@ -61,10 +69,19 @@ pub struct Invitation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provider {
     pub issuer: String,
-    /// The cluster's name there. It is a public client that may use the device grant.
+    /// The cluster's name there. It is a client that may use the device grant.
     pub client_id: String,
     /// In PEM. `None`: the authorities that a key server's system trusts.
     pub authorities: Option<String>,
+}
+
+/// What some providers need besides.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProviderOptions {
+    /// `None`: the cluster is a public client.
+    pub client_secret: Option<Confidential>,
+    /// An HTTP proxy; its URL may have a password. `None`: what a key server's environment names.
+    pub proxy: Option<Confidential>,
 }
 
 /// Changes how a user may log in. `None` removes that way.
@@ -73,23 +90,6 @@ pub enum LoginChange {
     Passphrase(Option<Confidential>),
     /// The claim `sub` that the provider has for the user.
     Subject(Option<String>),
-}
-
-/// Requests to the key service about its members.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MemberRequest {
-    /// A new certificate for the sender. Every server answers, also without a quorum.
-    Renew(MemberKey),
-    // Administrators.
-    Invite(Invitation),
-    SetLogin {
-        user: UserId,
-        name: PrincipalName,
-        change: LoginChange,
-    },
-    SetProvider(Option<Provider>),
-    /// Rotates the keys of all volumes that this member has fetched.
-    RotateHeld(NodeName),
 }
 
 /// What a caller without a certificate may ask of a key server.
@@ -119,6 +119,8 @@ pub enum GuestResponse {
     /// The user has not finished at the provider yet.
     Pending,
     Failed(Error),
+    /// Like `Pending`, and the provider wants longer pauses.
+    SlowDown,
 }
 
 /// Everything that a new member needs besides its private key.
@@ -131,6 +133,7 @@ pub struct Admission {
     /// See [`Invitation::address`].
     pub address: Option<SocketAddr>,
     pub user: Option<PrincipalName>,
+    pub key_servers: Addresses,
 }
 
 /// Where a user confirms a log-in.
@@ -141,6 +144,8 @@ pub struct Prompt {
     pub device_code: Confidential,
     /// The pause between two questions whether the user has finished.
     pub interval_s: u32,
+    /// For how long the code is valid.
+    pub expires_s: u32,
 }
 
 /// What the audit trail records about certificates and log-ins.

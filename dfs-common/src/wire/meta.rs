@@ -15,14 +15,15 @@ pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, Notices, 
 use super::keys::{KeyServerAnswer, KeyServerRequest};
 use super::lease::{LeaseKind, LeasedAnswer, LeasedRequest, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
 pub use super::live_sessions::LiveSessions;
-use super::members::Revoked;
+use super::members::{Addresses, Revoked};
 use super::namespace::{NamespaceAnswer, NamespaceChange, NamespaceRead};
 use super::observe;
 pub use super::status::*;
 use super::trash::TrashEntry;
+pub use super::update::{Once, Update, UpdateId};
 use crate::access::{Capability, UserId};
-use crate::chain::{MetaPlace, Rest, RoutingTable};
-use crate::conflict::{ConflictEntry, ConflictId, Divergence, Resolution, Verdict};
+use crate::chain::{Rest, RoutingTable};
+use crate::conflict::{ConflictEntry, ConflictId, Divergence, Verdict};
 use crate::errno::Scarce;
 use crate::error::Error;
 use crate::id::{
@@ -30,21 +31,18 @@ use crate::id::{
     SessionId, StorageId, StoreId,
 };
 use crate::id_map::MappedHost;
-use crate::level::Level;
+
 use crate::name::ValidName;
-use crate::principal::{PrincipalChange, Principals};
+use crate::principal::Principals;
 use crate::time::Timestamp;
-use crate::token::{TokenId, TokenInfo, TokenRequest};
+use crate::token::{TokenId, TokenInfo};
 use crate::trash::TrashId;
-use crate::volume::{Account, Owner, Quota, VolumeChange, VolumeId, VolumeInfo};
+use crate::volume::{Account, Owner, Quota, VolumeId, VolumeInfo};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaRequest {
     // Clients.
-    /// Starts a session. `label` is for people (host and mount point).
-    OpenSession {
-        label: String,
-    },
+    Update(Once<Update>),
     /// Ends the session, with its open handles, dedupe records and orphans.
     CloseSession {
         session: SessionId,
@@ -125,33 +123,6 @@ pub enum MetaRequest {
         /// Whether to look up the files' paths. That reads every directory entry.
         paths: bool,
     },
-    /// Records how a conflict was resolved, and by whom.
-    ResolveConflict {
-        inode: InodeId,
-        conflict: ConflictId,
-        how: Resolution,
-        by: String,
-    },
-
-    // Administrators.
-    /// An action on a storage node. It is refused, with the reason, if it would endanger data.
-    Administer {
-        node: StorageId,
-        action: NodeAction,
-    },
-
-    /// Pauses or resumes copying to members that are out of sync.
-    PauseResyncs(bool),
-
-    /// Sets the lowest level at which storage nodes acknowledge writes.
-    SetWriteFloor(Level),
-
-    /// A metadata server has a new address, or (with a higher issue) another machine takes its
-    /// place. The response is sent once every other metadata server refuses the previous machine.
-    MoveMeta {
-        server: MetaId,
-        place: MetaPlace,
-    },
 
     // Between metadata servers: an opaque message of the consensus engine.
     Consensus {
@@ -169,9 +140,6 @@ pub enum MetaRequest {
     AwaitedLock(AwaitedLock),
     /// The sessions of all mounts.
     Sessions,
-    /// Ends the session of a mount that may still be running. Others can write to its files once
-    /// every storage node refuses it.
-    EvictSession(SessionId),
     Hold(HoldRequest),
     /// Asks whether other sessions run programs from a file. `run` reports this session's own.
     Running {
@@ -179,51 +147,35 @@ pub enum MetaRequest {
         inode: InodeId,
         run: Option<Run>,
     },
-    /// Who has leases on the inode at this path, which begins at the root. Recalls none of them.
-    Leases(Vec<ValidName>),
-    /// What is in the trash after `after`.
+    /// Who has leases on the inode at this path, which begins at `top`. Recalls none of them.
+    Leases {
+        top: InodeId,
+        path: Vec<ValidName>,
+    },
+    /// What was removed below the directory `top` and is in the trash after `after`. Users see only
+    /// what they own or have removed.
     Trash {
+        session: SessionId,
+        top: InodeId,
         after: Option<TrashId>,
         limit: u32,
     },
-    /// Removes these from the trash, for good.
-    EmptyTrash(Vec<TrashId>),
     /// A capability for the data of a file, for storage nodes.
     Capability {
         session: SessionId,
         inode: InodeId,
     },
-    /// Starts a session with a token (a JWT), whose holder the peer must be.
-    OpenWithToken {
-        label: String,
-        token: String,
-    },
-    /// Asks for a token. `within` is the one that it is to narrow.
-    IssueToken {
-        request: TokenRequest,
-        within: Option<String>,
-    },
-    RevokeToken(TokenId),
     /// All tokens; a user sees those that it has given or holds.
     Tokens,
     /// The public keys with which anybody can verify tokens, as a JSON Web Key Set.
     TokenKeys,
-    Allow(AllowanceRequest),
-    SetVolume {
-        directory: InodeId,
-        change: VolumeChange,
-    },
     Volumes,
     Principals,
-    /// Ends the sessions of a principal that it disables or removes.
-    ChangePrincipals(PrincipalChange),
     Audit(AuditRequest),
     Health(HealthRequest),
     /// Which inode points to each of these data ids, at most [`crate::units::DATA_OWNERS_MAX`].
     DataOwners(Vec<DataId>),
     Keys(KeyServerRequest),
-    /// Revokes all certificates that were issued for this name, and ends their sessions.
-    Revoke(NodeName),
     Revoked,
     /// The accounts after `after` that have limits or files in the volume.
     Quotas {
@@ -245,6 +197,8 @@ pub enum MetaRequest {
     /// Answered when the other mounts have carried it out, or their leases are over.
     CallBack(CallbackRequest),
     CallbackDone(CallbackDone),
+    /// The addresses of the key servers that were moved or replaced.
+    KeyServers,
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the
@@ -378,6 +332,7 @@ pub enum MetaResponse {
     Observed(observe::Answer),
     /// Whether any of the mounts that were called has the file open.
     CalledBack(FileUse),
+    KeyServers(Addresses),
 }
 
 impl MetaResponse {
@@ -488,7 +443,7 @@ pub enum NodeAction {
     /// data that the other members have.
     AcceptDataLoss,
     /// The disk is sound despite the errors it reported: the node opens the store that it had
-    /// condemned. The group keeps no record of this.
+    /// condemned. Only the present leader tells it so.
     Trust,
 }
 

@@ -9,12 +9,14 @@
 mod access;
 pub mod audit;
 mod awaited;
+pub mod backup;
 pub mod callback;
 mod change;
 mod file_key;
 pub mod health;
 pub mod hold;
 mod keep_alive;
+mod key_report;
 pub mod keys;
 pub mod lease;
 mod live_sessions;
@@ -25,6 +27,7 @@ pub mod observe;
 mod status;
 pub mod storage;
 pub mod trash;
+pub mod update;
 
 use std::fmt;
 
@@ -33,7 +36,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 27;
+pub const PROTOCOL_VERSION: u32 = 28;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

@@ -8,9 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::health::{Muted, StandsAside};
 use super::keep_alive::Panics;
 use super::keys::KeyReport;
+use super::members::Addresses;
 use crate::chain::RoutingTable;
 use crate::errno::Scarce;
-use crate::id::{ChainId, Epoch, InodeId, MetaId, NodeName, StorageId};
+use crate::health::Problem;
+use crate::id::{ChainId, Epoch, InodeId, MetaId, NodeName, Role, StorageId};
 
 /// Number of chunks on a node's disk that are damaged now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +71,23 @@ pub struct ClusterStatus {
     /// Storage nodes and mounts whose certificates should have been renewed long ago; at most
     /// [`EXPIRING_MAX`].
     pub expiring: Vec<NodeName>,
+    /// Where the key servers are expected.
+    pub key_addresses: Addresses,
+    /// Servers that have neither reported to this leader nor been silent for long.
+    pub unheard: Vec<NodeName>,
+    /// Servers that run and are refused, with the reason.
+    pub locked_out: BTreeMap<NodeName, String>,
+    /// Findings of earlier that no report has confirmed or disproved since.
+    pub unconfirmed: Vec<Problem>,
+    /// Set if the audit trail reaches back less far than it should.
+    pub short_trail: Option<ShortTrail>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShortTrail {
+    /// The age of its oldest record.
+    pub seconds: u32,
+    pub wanted_days: u32,
 }
 
 /// Most expiring certificates in one status.
@@ -103,12 +122,14 @@ pub struct Keeper {
 /// Most old addresses in one status.
 pub const OLD_ADDRESSES_MAX: usize = 100;
 
-/// A configuration with an address that a metadata server no longer uses.
+/// A configuration with an address that a server no longer uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OldAddress {
     /// For people: a server's name, or a mount's label.
     pub whose: String,
     pub server: MetaId,
+    /// Whether that is a metadata server or a key server.
+    pub role: Role,
 }
 
 /// A clock that is far from the group's time.
@@ -128,7 +149,7 @@ pub struct MetaStatus {
     pub room: Option<DiskRoom>,
 }
 
-/// Room on the disk of a metadata server.
+/// Room on the disk of a metadata or key server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskRoom {
     pub total_bytes: u64,

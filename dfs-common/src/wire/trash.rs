@@ -22,4 +22,7 @@ pub struct TrashEntry {
     pub uid: u32,
     pub removed_at: Timestamp,
     pub removed_by_uid: u32,
+    /// The path of `directory` from the directory that was listed, also through removed ones.
+    /// `None`: it is not known.
+    pub relative_path: Option<Vec<u8>>,
 }

@@ -54,7 +54,7 @@ impl Handlers {
     }
 
     pub(crate) fn getxattr(&self, request: &Request, inode: InodeId, name: &[u8], size: u32, reply: ReplyXattr) {
-        if !self.has_xattr(name) {
+        if !self.has_xattr(name) && name != dfs_common::policy::MOUNT_ATTRIBUTE.as_bytes() {
             return reply.error(Errno::EOPNOTSUPP);
         }
         let (client, name) = (self.client.clone(), name.to_vec());

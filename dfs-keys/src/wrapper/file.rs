@@ -3,7 +3,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use dfs_common::Cause;
 use dfs_crypto::{Kek, MasterKey};
@@ -36,16 +36,20 @@ impl Directory {
             .collect()
     }
 
-    /// Overwrites the file first, which helps on file systems that write in place.
     pub(super) fn destroy(&self, label: &str) -> Result<(), Cause> {
-        let path = self.0.join(label);
-        let mut file = match OpenOptions::new().write(true).open(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            file => file?,
-        };
-        file.write_all(&[0; 128])?;
-        file.sync_all()?;
-        fs::remove_file(path)?;
-        Ok(File::open(&self.0)?.sync_all()?)
+        Ok(erase(&self.0.join(label))?)
     }
+}
+
+/// Overwrites the start of a file before it removes it, which helps on file systems that write in
+/// place.
+pub(crate) fn erase(path: &Path) -> std::io::Result<()> {
+    let mut file = match OpenOptions::new().write(true).open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        file => file?,
+    };
+    file.write_all(&[0; 128])?;
+    file.sync_all()?;
+    fs::remove_file(path)?;
+    File::open(path.parent().unwrap_or(path))?.sync_all()
 }

@@ -6,12 +6,14 @@ mod openbao;
 mod pkcs11;
 
 use std::path::Path;
+use std::time::Duration;
 
 use dfs_common::config::WrapperConfig;
 use dfs_common::wire::keys::WrapperKind;
 use dfs_crypto::MasterKey;
 
 use crate::error::KeyError;
+pub(crate) use file::erase;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Wrapper {
@@ -21,10 +23,17 @@ pub(crate) enum Wrapper {
 }
 
 impl Wrapper {
+    pub(crate) fn in_files(credentials: &Path) -> Self {
+        Self::File(file::Directory(credentials.join("wrapping")))
+    }
+
     /// Relative paths begin at `credentials`.
-    pub(crate) fn new(config: Option<&WrapperConfig>, credentials: &Path) -> Self {
-        match config.cloned() {
-            None => Self::File(file::Directory(credentials.join("wrapping"))),
+    pub(crate) fn new(config: Option<&WrapperConfig>, credentials: &Path, data: &Path) -> Result<Self, KeyError> {
+        if let Some(WrapperConfig::OpenBao { url, .. }) = config {
+            dfs_http::private(url).map_err(|cause| KeyError::Wrapper("[node.wrapper]".to_owned(), cause))?;
+        }
+        Ok(match config.cloned() {
+            None => Self::in_files(credentials),
             Some(WrapperConfig::Pkcs11 {
                 module,
                 token,
@@ -33,6 +42,7 @@ impl Wrapper {
                 module,
                 label: token,
                 pin_file: credentials.join(pin_file),
+                rejected_file: data.join("rejected-pin"),
                 rejected: std::sync::Arc::default(),
             }),
             Some(WrapperConfig::OpenBao {
@@ -43,7 +53,34 @@ impl Wrapper {
                 url: url.trim_end_matches('/').to_owned(),
                 token_file: credentials.join(token_file),
                 ca_file: ca_file.map(|file| credentials.join(file)),
+                renewed: std::sync::Arc::default(),
             }),
+        })
+    }
+
+    /// How often the server tries whether its master key still opens. An HSM logs every use.
+    pub(crate) const fn check_every(&self) -> Duration {
+        match self {
+            Self::Pkcs11(_) => Duration::from_secs(30),
+            Self::File(_) | Self::OpenBao(_) => Duration::from_secs(10),
+        }
+    }
+
+    /// Returns when to call it again. `None`: the wrapper needs no renewal.
+    pub(crate) fn renew_access(&self) -> Option<Duration> {
+        match self {
+            Self::OpenBao(transit) => Some(transit.renew_token()),
+            Self::File(_) | Self::Pkcs11(_) => None,
+        }
+    }
+
+    /// Whether the wrapper has rotated its key since it wrapped this.
+    pub(crate) fn has_newer_key(&self, label: &str, wrapped: &[u8]) -> Result<bool, KeyError> {
+        match self {
+            Self::OpenBao(transit) => transit
+                .has_newer_key(label, wrapped)
+                .map_err(|cause| self.failed(cause)),
+            Self::File(_) | Self::Pkcs11(_) => Ok(false),
         }
     }
 

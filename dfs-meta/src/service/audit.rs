@@ -6,11 +6,11 @@ use std::time::Duration;
 use dfs_audit::Note;
 use dfs_common::wire::audit::{AUDIT_PATHS_MAX, AuditAnswer, AuditRequest};
 use dfs_common::{ErrorCode, Result};
-use dfs_namespace::command::{CommandKind, Outcome};
+use dfs_namespace::command::CommandKind;
 use tokio::time::Instant;
 
 use super::request_error::RequestError;
-use super::shared::{Applied, Shared, unexpected};
+use super::shared::{Applied, Shared};
 
 /// Between two checks whether a new checkpoint has arrived here.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -36,10 +36,7 @@ pub(super) async fn answer(shared: &Arc<Shared>, request: AuditRequest, time: Du
             Ok(AuditAnswer::Paths(paths))
         }
         AuditRequest::Settings => Ok(AuditAnswer::Settings(shared.state.audit_settings()?)),
-        AuditRequest::Set(settings) => match shared.propose(CommandKind::SetAudit(settings), time).await? {
-            Outcome::Administered(done) => done.map(|()| AuditAnswer::Settings(settings)),
-            other => Err(unexpected(&other)),
-        },
+        AuditRequest::Days => shared.state.audit_days().map(AuditAnswer::Days),
         AuditRequest::Checkpoint => {
             shared.propose(CommandKind::Checkpoint, time).await?;
             let checkpoint = shared.state.audit_checkpoint()?;

@@ -4,7 +4,7 @@
 use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::health::HealthRequest;
 use dfs_common::wire::lease::LeasedRequest;
-use dfs_common::wire::meta::MetaRequest;
+use dfs_common::wire::meta::{MetaRequest, Update};
 use dfs_common::{Error, NodeName, Role, UserId};
 
 use super::request_error::RequestError;
@@ -12,10 +12,7 @@ use super::request_error::RequestError;
 /// What a client wants with its request.
 const fn purpose(request: &MetaRequest) -> &'static str {
     match request {
-        MetaRequest::OpenSession { .. } | MetaRequest::OpenWithToken { .. } => "open a session",
-        MetaRequest::IssueToken { .. } | MetaRequest::RevokeToken(_) | MetaRequest::Tokens | MetaRequest::TokenKeys => {
-            "use tokens"
-        }
+        MetaRequest::Tokens | MetaRequest::TokenKeys => "use tokens",
         MetaRequest::CloseSession { .. } => "close a session",
         MetaRequest::KeepAlive(_) => "renew a session",
         MetaRequest::Change(_) | MetaRequest::Changes(_) | MetaRequest::Leased(LeasedRequest::Change(_)) => {
@@ -25,7 +22,7 @@ const fn purpose(request: &MetaRequest) -> &'static str {
             "hold inodes"
         }
         MetaRequest::LocksWanted { .. } | MetaRequest::AwaitedLock(_) => "lock files",
-        MetaRequest::WriteLease(_) | MetaRequest::Allow(_) => "write to files",
+        MetaRequest::WriteLease(_) => "write to files",
         MetaRequest::Running { .. } => "run programs",
         MetaRequest::CallBack(_) | MetaRequest::CallbackDone(_) => "share files",
         MetaRequest::Read { .. } | MetaRequest::Recalls(_) | MetaRequest::Leased(_) => "read the namespace",
@@ -37,8 +34,7 @@ const fn purpose(request: &MetaRequest) -> &'static str {
 const fn is_for_users(request: &MetaRequest) -> bool {
     matches!(
         request,
-        MetaRequest::OpenSession { .. }
-            | MetaRequest::CloseSession { .. }
+        MetaRequest::CloseSession { .. }
             | MetaRequest::KeepAlive(_)
             | MetaRequest::Change(_)
             | MetaRequest::Read { .. }
@@ -51,12 +47,10 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Running { .. }
             | MetaRequest::Capability { .. }
-            | MetaRequest::Allow(_)
+            | MetaRequest::Trash { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
-            | MetaRequest::OpenWithToken { .. }
-            | MetaRequest::IssueToken { .. }
-            | MetaRequest::RevokeToken(_)
+            | MetaRequest::KeyServers
             | MetaRequest::Tokens
             | MetaRequest::TokenKeys
             | MetaRequest::Audit(AuditRequest::Refused { .. })
@@ -68,8 +62,7 @@ const fn is_for_users(request: &MetaRequest) -> bool {
 const fn is_for_mounts(request: &MetaRequest) -> bool {
     matches!(
         request,
-        MetaRequest::OpenSession { .. }
-            | MetaRequest::CloseSession { .. }
+        MetaRequest::CloseSession { .. }
             | MetaRequest::KeepAlive(_)
             | MetaRequest::Change(_)
             | MetaRequest::Changes(_)
@@ -87,26 +80,52 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Running { .. }
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Capability { .. }
-            | MetaRequest::Allow(_)
+            | MetaRequest::Trash { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
             | MetaRequest::Volumes
             | MetaRequest::Quotas { .. }
             | MetaRequest::Audit(AuditRequest::Refused { .. })
             | MetaRequest::Sessions
-            | MetaRequest::Leases(_)
+            | MetaRequest::Leases { .. }
             | MetaRequest::Health(HealthRequest::Events { .. })
             | MetaRequest::Status
     )
 }
 
-/// What a peer wants, whether it may, and who may. Whatever is not named is for administrators.
+/// Like [`audience`].
+fn audience_of_update(peer: NodeName, update: &Update) -> (&'static str, bool, &'static str) {
+    let (is_user, is_admin) = (UserId::of(peer).is_some(), peer.role == Role::Admin);
+    let for_mounts = |what| (what, peer.role == Role::Client || is_admin, "clients and admins");
+    let for_hosts = |what| {
+        (
+            what,
+            (peer.role == Role::Client && !is_user) || is_admin,
+            "hosts and administrators",
+        )
+    };
+    let for_users = |what| (what, is_user || is_admin, "users of the cluster and admins");
+    match update {
+        Update::OpenSession { token: None, .. } => for_mounts("open a session"),
+        Update::OpenSession { token: Some(_), .. } => for_users("open a session"),
+        Update::Allow(_) => for_mounts("write to files"),
+        Update::IssueToken { .. } | Update::RevokeToken(_) => for_users("use tokens"),
+        Update::ResolveConflict { .. } => for_hosts("list and resolve conflicts"),
+        Update::EmptyTrash(_) => for_hosts("empty the trash"),
+        Update::RecordKeyEvent { .. } => ("manage the keys of files", peer.role == Role::Keys, "key servers"),
+        _ => ("administer the cluster", is_admin, "administrators"),
+    }
+}
+
+/// The purpose of a request, whether this peer may send it, and who may. Whatever is not named is
+/// for administrators.
 fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'static str) {
     if is_for_mounts(request) {
         let may = matches!(peer.role, Role::Client | Role::Admin);
         return (purpose(request), may, "clients and admins");
     }
     match request {
+        MetaRequest::Update(update) => audience_of_update(peer, &update.what),
         MetaRequest::Routing { .. } => (
             "read the routing table",
             !matches!(peer.role, Role::Meta | Role::Keys),
@@ -117,11 +136,8 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             peer == NodeName::from(heartbeat.node),
             "the storage node it is about",
         ),
-        MetaRequest::OpenWithToken { .. }
-        | MetaRequest::IssueToken { .. }
-        | MetaRequest::RevokeToken(_)
-        | MetaRequest::Tokens
-        | MetaRequest::TokenKeys => (
+        MetaRequest::KeyServers => ("find the key servers", true, "members"),
+        MetaRequest::Tokens | MetaRequest::TokenKeys => (
             purpose(request),
             UserId::of(peer).is_some() || peer.role == Role::Admin,
             "users of the cluster and admins",
@@ -131,13 +147,8 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             matches!(peer.role, Role::Client | Role::Admin),
             "clients and admins",
         ),
-        MetaRequest::Conflicts { .. } | MetaRequest::ResolveConflict { .. } => (
+        MetaRequest::Conflicts { .. } => (
             "list and resolve conflicts",
-            matches!(peer.role, Role::Client | Role::Admin),
-            "clients and admins",
-        ),
-        MetaRequest::Trash { .. } | MetaRequest::EmptyTrash(_) => (
-            "list and empty the trash",
             matches!(peer.role, Role::Client | Role::Admin),
             "clients and admins",
         ),
@@ -165,7 +176,7 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
 /// # Errors
 /// `Unauthorized`, with the peer, the request, and the roles that may send it.
 pub(super) fn authorize(peer: NodeName, request: &MetaRequest) -> Result<(), Error> {
-    if UserId::of(peer).is_some() && !is_for_users(request) {
+    if UserId::of(peer).is_some() && !is_for_users(request) && !matches!(request, MetaRequest::Update(_)) {
         return Err(RequestError::ForHosts {
             peer,
             what: purpose(request),
@@ -211,15 +222,19 @@ mod tests {
                 configured: BTreeMap::new(),
             })
         };
-        let mute = HealthRequest::Mute {
+        let mute = Update::Mute {
             code: HealthCode::NodeDown,
             seconds: 60,
         };
         let table: [(MetaRequest, [bool; 4]); 8] = [
-            (MetaRequest::Health(mute), [false, false, false, true]),
+            (mute.once(), [false, false, false, true]),
             (MetaRequest::Status, [false, false, true, true]),
             (
-                MetaRequest::OpenSession { label: String::new() },
+                Update::OpenSession {
+                    label: String::new(),
+                    token: None,
+                }
+                .once(),
                 [false, false, true, true],
             ),
             (

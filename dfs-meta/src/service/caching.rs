@@ -85,8 +85,8 @@ impl Shared {
     }
 
     /// The sessions that may use the inode at this path without asking. `None`: there is none.
-    pub(super) fn leases_at(&self, path: &[ValidName]) -> Result<Option<Vec<(SessionId, LeaseKind)>>> {
-        let Some((inode, holder)) = self.state.locate(path)? else {
+    pub(super) fn leases_at(&self, top: InodeId, path: &[ValidName]) -> Result<Option<Vec<(SessionId, LeaseKind)>>> {
+        let Some((inode, holder)) = self.state.locate(top, path)? else {
             return Ok(None);
         };
         let users = self.leases(|table, _| table.users(inode))?.into_iter();

@@ -7,13 +7,14 @@ use std::time::Duration;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::{ErrorCode, NodeName, Reason, Result, Role};
 use dfs_crypto::PeerIdentity;
-use dfs_namespace::command::CommandKind;
+use dfs_namespace::command::{CommandKind, Outcome};
 use dfs_net::Endpoint;
 use tokio::time::Instant;
 use tracing::info;
 
 use super::sessions::{self, Mount};
-use super::shared::Shared;
+use super::shared::{Shared, unexpected};
+use super::updates::Requester;
 
 /// Requests between two readings of the group's time. Heartbeats alone make 30 a second.
 const TIME_EVERY: u64 = 16;
@@ -24,7 +25,9 @@ enum Refusal {
     Own(NodeName),
     #[error("the certificate of a metadata server ends when it is replaced; see: dfs meta replace --help")]
     Meta,
-    #[error("a key server has the key of the authority; see: dfs credentials renew --new-authority")]
+    #[error(
+        "the certificate of a key server ends when it is replaced: dfs keys replace. It has the key of the authority, so after a theft see also: dfs credentials renew --new-authority"
+    )]
     Keys,
     #[error("{0}")]
     Invalid(String),
@@ -62,6 +65,7 @@ impl Gate {
         let (_, _, epoch) = shared.state.sessions_version();
         if self.epoch.load(Ordering::Acquire) != epoch.0 {
             self.endpoint.refuse(&shared.state.revoked()?);
+            self.endpoint.hear_key_servers(&shared.state.moved_key_servers()?);
             self.epoch.store(epoch.0, Ordering::Release);
         }
         let is_due = self.requests.fetch_add(1, Ordering::Relaxed).is_multiple_of(TIME_EVERY);
@@ -74,7 +78,8 @@ impl Gate {
 }
 
 /// The sessions of these certificates end before this returns.
-pub(super) async fn revoke(shared: &Shared, peer: NodeName, name: NodeName, time: Duration) -> Result<MetaResponse> {
+pub(super) async fn revoke(shared: &Shared, by: Requester, name: NodeName, time: Duration) -> Result<MetaResponse> {
+    let peer = by.name;
     match name.role {
         _ if name == peer => return Err(Refusal::Own(name).into()),
         Role::Meta => return Err(Refusal::Meta.into()),
@@ -83,10 +88,15 @@ pub(super) async fn revoke(shared: &Shared, peer: NodeName, name: NodeName, time
     }
     info!(%peer, %name, "an administrator revokes certificates");
     let until = Instant::now() + time;
-    shared.administer(CommandKind::Revoke(name), time).await?;
+    // A late copy must spare the sessions of certificates that were issued since.
+    let later = match shared.propose(by.once(CommandKind::Revoke(name)), time).await? {
+        Outcome::Revoked(later) => later,
+        Outcome::Administered(Err(refusal)) => return Err(refusal),
+        other => return Err(unexpected(&other)),
+    };
     let mut ended = Vec::new();
     for info in shared.state.sessions()? {
-        if shared.state.owner_of(info.session)? == Some(name) {
+        if info.session < later && shared.state.owner_of(info.session)? == Some(name) {
             ended.push(info.session);
         }
     }

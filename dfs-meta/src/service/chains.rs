@@ -8,8 +8,7 @@ use dfs_common::conflict::{ConflictId, Divergence};
 use dfs_common::units::{BLOCK_SIZE_BYTES, DATA_OWNERS_MAX, MAX_CHUNK_SIZE_BYTES};
 use dfs_common::wire::meta::{MetaResponse, NodeAction};
 use dfs_common::{
-    ChainId, ChunkId, DataId, Epoch, Level, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId, StorageId,
-    layout,
+    ChainId, ChunkId, DataId, Epoch, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId, StorageId, layout,
 };
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
@@ -18,6 +17,7 @@ use tracing::{info, warn};
 use super::ask::Ask;
 use super::request_error::RequestError;
 use super::shared::{Shared, unexpected};
+use super::updates::Requester;
 
 /// Most runs of blocks that one chunk can have.
 const MAX_RUNS: usize = MAX_CHUNK_SIZE_BYTES as usize / BLOCK_SIZE_BYTES;
@@ -136,35 +136,19 @@ fn check_divergence(divergence: &Divergence) -> Result<()> {
 
 pub(super) async fn administer(
     shared: &Shared,
-    peer: NodeName,
+    by: Requester,
     (node, action): (StorageId, NodeAction),
     time: Duration,
 ) -> Result<MetaResponse> {
+    info!(peer = %by.name, %node, ?action, "an administrator's command for a storage node");
     if action == NodeAction::Trust {
-        info!(%peer, %node, "an administrator trusts the condemned store of a storage node");
-        shared.ask(|reply| Ask::Trust(node, reply)).await??;
-        return Ok(MetaResponse::Administered);
+        // A late copy must not vouch for a later fault.
+        shared.consensus.read_barrier().await?;
+        if !shared.state.has_outcome(by.id)? {
+            shared.ask(|reply| Ask::Trust(node, reply)).await??;
+        }
     }
-    info!(%peer, %node, ?action, "an administrator's command for a storage node");
-    shared.administer(CommandKind::Administer { node, action }, time).await
-}
-
-pub(super) async fn pause_resyncs(shared: &Shared, peer: NodeName, time: Duration) -> Result<MetaResponse> {
-    info!(%peer, paused = true, "an administrator pauses resyncs");
-    shared.administer(CommandKind::PauseResyncs(true), time).await
-}
-
-pub(super) async fn resume_resyncs(shared: &Shared, peer: NodeName, time: Duration) -> Result<MetaResponse> {
-    info!(%peer, paused = false, "an administrator resumes resyncs");
-    shared.administer(CommandKind::PauseResyncs(false), time).await
-}
-
-pub(super) async fn set_write_floor(
-    shared: &Shared,
-    peer: NodeName,
-    level: Level,
-    time: Duration,
-) -> Result<MetaResponse> {
-    info!(%peer, %level, "an administrator sets the lowest level of writes");
-    shared.administer(CommandKind::SetWriteFloor(level), time).await
+    shared
+        .administer(by.once(CommandKind::Administer { node, action }), time)
+        .await
 }

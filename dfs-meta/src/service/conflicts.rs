@@ -1,14 +1,12 @@
 //! Lists conflicts, and records how they are resolved.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use dfs_common::conflict::{ConflictId, Resolution};
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{InodeId, NodeName, Result};
+use dfs_common::{InodeId, Result};
 use dfs_namespace::command::CommandKind;
 use dfs_namespace::state::Paths;
-use tracing::info;
 
 use super::request_error::RequestError;
 use super::sessions::LABEL_MAX_BYTES;
@@ -31,13 +29,7 @@ pub(super) async fn list(
     Ok(MetaResponse::Conflicts { conflicts, end })
 }
 
-pub(super) async fn resolve(
-    shared: &Shared,
-    peer: NodeName,
-    (inode, conflict): (InodeId, ConflictId),
-    (how, by): (Resolution, String),
-    time: Duration,
-) -> Result<MetaResponse> {
+pub(super) fn resolution((inode, conflict): (InodeId, ConflictId), how: Resolution, by: String) -> Result<CommandKind> {
     if by.len() > LABEL_MAX_BYTES {
         return Err(RequestError::TooLong {
             what: "a name",
@@ -46,12 +38,10 @@ pub(super) async fn resolve(
         }
         .into());
     }
-    info!(%peer, %conflict, %inode, %how, by, "a conflict is resolved");
-    let command = CommandKind::ResolveConflict {
+    Ok(CommandKind::ResolveConflict {
         inode,
         conflict,
         how,
         by,
-    };
-    shared.administer(command, time).await
+    })
 }

@@ -13,8 +13,8 @@ use tracing::warn;
 use super::ask::Ask;
 use super::authorize::authorize;
 use super::shared::{Shared, not_leader};
-use super::{audit, chains, conflicts, existing, health, namespace, servers, sessions, status, tokens};
-use super::{certificates, keys, trash, users, volumes};
+use super::{audit, chains, conflicts, existing, health, namespace, sessions, status, tokens};
+use super::{certificates, keys, trash, updates, users, volumes};
 
 /// Longest wait for a newer routing table. Callers ask again.
 const ROUTING_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -96,10 +96,8 @@ fn redirect(shared: &Shared) -> MetaResponse {
 async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: Duration) -> Result<MetaResponse> {
     let wait = |wait_ms: u32| Duration::from_millis(u64::from(wait_ms)).min(time);
     match request {
-        MetaRequest::OpenSession { label } => sessions::open(shared, peer, label, None, time).await,
-        MetaRequest::OpenWithToken { label, token } => tokens::open_session(shared, peer, label, &token, time).await,
+        MetaRequest::Update(update) => updates::answer(shared, peer, update, time).await,
         MetaRequest::CloseSession { session } => sessions::close(shared, session, time).await,
-        MetaRequest::EvictSession(session) => sessions::evict(shared, peer, session, time).await,
         MetaRequest::KeepAlive(message) => sessions::keep_alive(shared, peer, message).await,
         MetaRequest::Sessions => status::sessions(shared).await,
         MetaRequest::Change(change) => namespace::change(shared, change, time).await,
@@ -117,22 +115,17 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
         MetaRequest::CallBack(request) => shared.call_back(request, time).await.map(MetaResponse::CalledBack),
         MetaRequest::CallbackDone(done) => shared.callback_done(&done).map(|()| MetaResponse::Administered),
-        MetaRequest::Leases(path) => shared.leases_at(&path).map(MetaResponse::Leases),
-        MetaRequest::Allow(request) => volumes::allow(shared, request, time).await,
-        MetaRequest::SetVolume { directory, change } => volumes::set(shared, peer, (directory, change), time).await,
+        MetaRequest::Leases { top, path } => shared.leases_at(top, &path).map(MetaResponse::Leases),
         MetaRequest::Volumes => volumes::list(shared).await,
         MetaRequest::Quotas { volume, after } => volumes::quotas(shared, volume, after).await,
         MetaRequest::Opens { session, inode, uid } => volumes::opens(shared, peer, (session, inode), uid).await,
         MetaRequest::Report { session, report } => sessions::report(shared, (peer, session), *report),
         MetaRequest::Principals => users::list(shared).await,
-        MetaRequest::ChangePrincipals(change) => users::change(shared, peer, change, time).await,
         MetaRequest::Capability { session, inode } => users::capability(shared, peer, (session, inode), time).await,
-        MetaRequest::IssueToken { request, within } => tokens::issue(shared, peer, request, within, time).await,
-        MetaRequest::RevokeToken(id) => tokens::revoke(shared, peer, id, time).await,
         MetaRequest::Tokens => tokens::list(shared, peer).await,
         MetaRequest::TokenKeys => tokens::keys(shared).await,
         MetaRequest::Status => status::answer(shared).await,
-        MetaRequest::Health(request) => health::answer(shared, peer, request, time).await,
+        MetaRequest::Health(request) => health::events(shared, request).await,
         MetaRequest::Audit(request) => audit::answer(shared, request, time).await.map(MetaResponse::Audit),
         MetaRequest::Routing { known, wait_ms } => routing(shared, known, wait(wait_ms).min(ROUTING_WAIT_MAX)).await,
         MetaRequest::Heartbeat(heartbeat) => shared.ask(|reply| Ask::Heartbeat(Box::new(heartbeat), reply)).await,
@@ -145,27 +138,20 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             conflict,
             end_bytes,
         } => chains::reconciled(shared, peer, (chain, node), (chunk, end_bytes), conflict, time).await,
-        MetaRequest::Administer { node, action } => chains::administer(shared, peer, (node, action), time).await,
-        MetaRequest::PauseResyncs(true) => chains::pause_resyncs(shared, peer, time).await,
-        MetaRequest::PauseResyncs(false) => chains::resume_resyncs(shared, peer, time).await,
-        MetaRequest::SetWriteFloor(level) => chains::set_write_floor(shared, peer, level, time).await,
-        MetaRequest::MoveMeta { server, place } => servers::move_meta(shared, peer, (server, place), time).await,
         MetaRequest::Conflicts { after, limit, paths } => {
             let paths = if paths { Paths::Searched } else { Paths::Omitted };
             conflicts::list(shared, after, limit, paths).await
         }
-        MetaRequest::ResolveConflict {
-            inode,
-            conflict,
-            how,
-            by,
-        } => conflicts::resolve(shared, peer, (inode, conflict), (how, by), time).await,
         MetaRequest::Keys(request) => keys::answer(shared, peer, request, time).await.map(MetaResponse::Keys),
-        MetaRequest::Revoke(name) => certificates::revoke(shared, peer, name, time).await,
         MetaRequest::Revoked => certificates::list(shared).await,
         MetaRequest::DataOwners(data) => chains::data_owners(shared, data).await,
-        MetaRequest::Trash { after, limit } => trash::list(shared, after, limit).await,
-        MetaRequest::EmptyTrash(entries) => trash::empty(shared, peer, entries, time).await,
+        MetaRequest::Trash {
+            session,
+            top,
+            after,
+            limit,
+        } => trash::list(shared, (session, top), after, limit).await,
+        MetaRequest::KeyServers => shared.state.moved_key_servers().map(MetaResponse::KeyServers),
         // Every server answers these, whether it leads or not; see `answer`.
         MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {
             Err(ErrorCode::BadMessage.into())

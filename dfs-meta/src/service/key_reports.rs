@@ -1,20 +1,24 @@
 //! What the leader has heard from the key servers, for `dfs health`. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use dfs_common::config::ClusterConfig;
-use dfs_common::wire::keys::{KEY_REPORT_MS, KeyReport};
-use dfs_common::{NodeName, Role};
+use dfs_common::wire::keys::{CheckIn, KEY_REPORT_MS, KeyReport};
+use dfs_common::wire::members::Addresses;
+use dfs_common::{CertificateIssue, MetaId, NodeName, Role};
 
 use super::clock::Moment;
 
 /// After this long without a report, a key server counts as down.
 const SILENT_MS: u64 = 5 * KEY_REPORT_MS;
 
+/// After this long without a report, it may be replaced.
+const STOPPED_MS: u64 = 2 * KEY_REPORT_MS;
+
 #[derive(Debug, Default)]
 pub(super) struct KeyReports {
-    /// Those in the configuration, and all that have ever reported.
-    servers: BTreeSet<NodeName>,
+    /// Those in the configuration, and all that a key server has named.
+    servers: Addresses,
     term: Option<Term>,
 }
 
@@ -24,14 +28,31 @@ struct Term {
     number: u64,
     began: Moment,
     served: Moment,
-    reports: BTreeMap<NodeName, (Moment, KeyReport)>,
+    reports: BTreeMap<NodeName, Received>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Received {
+    at: Moment,
+    pub(super) check_in: CheckIn,
+    pub(super) clock_ahead_ns: i64,
+}
+
+/// The key servers' part of the cluster's status.
+#[derive(Debug, Default)]
+pub(super) struct KeyStatus {
+    pub(super) addresses: Addresses,
+    /// `None`: it is silent.
+    pub(super) reports: Vec<(NodeName, Option<KeyReport>)>,
+    pub(super) recent: Vec<(NodeName, Received)>,
+    pub(super) unheard: Vec<NodeName>,
+    pub(super) lacks_service: bool,
 }
 
 impl KeyReports {
     pub(super) fn new(config: &ClusterConfig) -> Self {
-        let names = config.keys.iter().map(|server| NodeName::new(Role::Keys, server.id));
         Self {
-            servers: names.collect(),
+            servers: config.key_addresses().collect(),
             term: None,
         }
     }
@@ -46,25 +67,66 @@ impl KeyReports {
         })
     }
 
-    pub(super) fn note(&mut self, term: u64, now: Moment, server: NodeName, report: KeyReport) {
-        self.servers.insert(server);
+    pub(super) fn note(
+        &mut self,
+        (term, now): (u64, Moment),
+        server: NodeName,
+        check_in: CheckIn,
+        clock_ahead_ns: i64,
+    ) {
+        for (name, &address) in check_in.configured.iter().filter(|(name, _)| name.role == Role::Keys) {
+            self.servers.entry(MetaId(name.number)).or_insert(address);
+        }
         let term = self.term(term, now);
-        if report.serves {
+        if check_in.report.serves {
             term.served = now;
         }
-        term.reports.insert(server, (now, report));
+        term.reports.insert(
+            server,
+            Received {
+                at: now,
+                check_in,
+                clock_ahead_ns,
+            },
+        );
     }
 
-    /// The fields `key_servers` and `lacks_key_service` of the cluster's status.
-    pub(super) fn status(&mut self, term: u64, now: Moment) -> (Vec<(NodeName, Option<KeyReport>)>, bool) {
-        let servers = self.servers.clone();
+    /// Where the servers were before any move.
+    pub(super) fn addresses(&self) -> Addresses {
+        self.servers.clone()
+    }
+
+    pub(super) fn may_run(&mut self, term: u64, now: Moment, server: NodeName) -> bool {
+        let term = self.term(term, now);
+        now.since(term.reports.get(&server).map_or(term.began, |last| last.at)) < STOPPED_MS
+    }
+
+    /// The lowest issue that each of the others accepts from this server.
+    pub(super) fn required_of(&self, server: MetaId) -> BTreeMap<MetaId, CertificateIssue> {
+        let reports = self.term.iter().flat_map(|term| &term.reports);
+        reports
+            .filter_map(|(name, last)| Some((MetaId(name.number), *last.check_in.requires.get(&server)?)))
+            .collect()
+    }
+
+    pub(super) fn status(&mut self, term: u64, now: Moment) -> KeyStatus {
+        let addresses = self.addresses();
         let term = self.term(term, now);
         let is_old = |at: Moment| now.since(at) > SILENT_MS;
-        let lacks_service = !servers.is_empty() && is_old(term.served);
-        let known = servers.into_iter().filter_map(|name| match term.reports.get(&name) {
-            Some((at, report)) => Some((name, (!is_old(*at)).then(|| report.clone()))),
-            None => is_old(term.began).then_some((name, None)),
-        });
-        (known.collect(), lacks_service)
+        let mut status = KeyStatus {
+            lacks_service: !addresses.is_empty() && is_old(term.served),
+            ..KeyStatus::default()
+        };
+        for name in addresses.keys().map(|id| NodeName::new(Role::Keys, id.0)) {
+            match term.reports.get(&name) {
+                Some(last) if !is_old(last.at) => {
+                    status.reports.push((name, Some(last.check_in.report.clone())));
+                    status.recent.push((name, last.clone()));
+                }
+                None if !is_old(term.began) => status.unheard.push(name),
+                _ => status.reports.push((name, None)),
+            }
+        }
+        KeyStatus { addresses, ..status }
     }
 }

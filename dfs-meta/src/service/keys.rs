@@ -5,18 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::keys::{
-    Announcement, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyReport, KeyServerAnswer, KeyServerRequest,
+    Announcement, CheckIn, FILE_KEYS_MAX, KeyClaim, KeyEvent, KeyServerAnswer, KeyServerRequest,
 };
-use dfs_common::wire::members::{MemberKey, Validity};
+use dfs_common::wire::members::Validity;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, NodeName, Reason, Result, SessionId, UserId, VolumeId};
+use dfs_common::{ErrorCode, InodeId, MetaId, MetaPlace, NodeName, Reason, Result, SessionId, UserId, VolumeId};
 use dfs_namespace::command::{CommandKind, KeyCommand};
 use dfs_namespace::is_denial;
 
 use super::ask::Ask;
 use super::request_error::RequestError;
-use super::shared::Shared;
+use super::shared::{Applied, Shared};
 use super::{namespace, tokens};
 
 #[derive(Debug, thiserror::Error)]
@@ -53,14 +53,16 @@ pub(super) async fn answer(
     request: KeyServerRequest,
     time: Duration,
 ) -> Result<KeyServerAnswer> {
-    let floor_of = match &request {
+    let range_of = match &request {
         KeyServerRequest::Permit { claim, .. } => Some(claim.volume),
-        KeyServerRequest::SetFloor { volume, .. } => Some(*volume),
+        KeyServerRequest::SetFloor { volume, .. } | KeyServerRequest::Issued { volume, .. } => Some(*volume),
         _ => None,
     };
     let command = match request {
-        KeyServerRequest::Report(report, token_key) => {
-            return check_in(shared, server, (report, token_key), time).await;
+        KeyServerRequest::Report(report) => return check_in(shared, server, *report, time).await,
+        KeyServerRequest::Ranges => {
+            shared.consensus.read_barrier().await?;
+            return shared.blocking(Applied::kek_ranges).await.map(KeyServerAnswer::Ranges);
         }
         KeyServerRequest::Issue(name) => {
             shared.consensus.read_barrier().await?;
@@ -106,28 +108,49 @@ pub(super) async fn answer(
             })?;
             record(asker, KeyEvent::Fetch(claim.volume))
         }
-        KeyServerRequest::Record { asker, event } => record(asker, event),
+        KeyServerRequest::Issued { volume, version } => CommandKind::Keys(KeyCommand::Issued { volume, version }),
         KeyServerRequest::SetFloor { volume, floor } => CommandKind::Keys(KeyCommand::SetFloor { volume, floor }),
         KeyServerRequest::Replace(all) if all.len() > FILE_KEYS_MAX => return Err(Refusal::TooMany.into()),
         KeyServerRequest::Replace(all) => CommandKind::Keys(KeyCommand::Replace(all)),
     };
     shared.administer(command, time).await?;
-    floor_of.map_or(Ok(KeyServerAnswer::Done), |volume| {
-        shared.state.kek_floor(volume).map(KeyServerAnswer::Floor)
+    range_of.map_or(Ok(KeyServerAnswer::Done), |volume| {
+        shared.state.kek_range(volume).map(KeyServerAnswer::Range)
     })
 }
 
-async fn check_in(
-    shared: &Shared,
-    server: NodeName,
-    (report, token_key): (KeyReport, MemberKey),
-    time: Duration,
-) -> Result<KeyServerAnswer> {
-    let term = shared.consensus.leadership().borrow().term;
-    shared.key_reports.lock().note(term, shared.clock.now(), server, report);
+async fn check_in(shared: &Shared, server: NodeName, said: CheckIn, time: Duration) -> Result<KeyServerAnswer> {
+    let now = (shared.consensus.leadership().borrow().term, shared.clock.now());
+    let clock_ahead_ns = said.clock.nanos.saturating_sub(shared.clock.command_time().nanos);
+    shared
+        .key_reports
+        .lock()
+        .note(now, server, said.clone(), clock_ahead_ns);
     shared.consensus.read_barrier().await?;
-    if shared.state.token_key()? != Some(token_key) {
-        let command = CommandKind::Keys(KeyCommand::SetTokenKey(token_key));
+    let mut news = Vec::new();
+    if shared.state.token_key()? != Some(said.token_key) {
+        news.push(CommandKind::Keys(KeyCommand::SetTokenKey(said.token_key)));
+    }
+    // A restore needs no running cluster, so its servers announce themselves.
+    if let Some(&address) = said.configured.get(&server)
+        && said.issue > shared.state.revoked()?.get(&server).copied().unwrap_or_default()
+    {
+        let place = MetaPlace {
+            address,
+            issue: said.issue,
+        };
+        let command = Box::new(CommandKind::MoveKeys {
+            server: MetaId(server.number),
+            place,
+        });
+        news.push(CommandKind::By { asker: server, command });
+    }
+    if let Some(committed) = said.committed
+        && committed != shared.state.key_log()?
+    {
+        news.push(CommandKind::Keys(KeyCommand::Committed(committed)));
+    }
+    for command in news {
         shared.administer(command, time).await?;
     }
     let (time, mut revoked) = (shared.clock.command_time(), shared.state.revoked()?);
@@ -139,7 +162,13 @@ async fn check_in(
             .map(|(&id, place)| (NodeName::from(id), place.issue)),
     );
     let meta = routing.meta.clone();
-    Ok(KeyServerAnswer::Validity(Validity { time, revoked, meta }))
+    Ok(KeyServerAnswer::Validity(Validity {
+        time,
+        revoked,
+        meta,
+        key_servers: shared.state.moved_key_servers()?,
+        committed: shared.state.key_log()?,
+    }))
 }
 
 fn record(asker: NodeName, event: KeyEvent) -> CommandKind {

@@ -4,8 +4,8 @@
 //! not contradict it.
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, MemberState};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update};
+use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, MemberState, MetaId};
 use dfs_consensus::ConsensusStatus;
 use dfs_metrics::{MetadataRequest, Reading, Readings};
 
@@ -35,8 +35,10 @@ pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
         | MetaRequest::AwaitedLock(_)
         | MetaRequest::Hold(_)
         | MetaRequest::Running { .. } => MetadataRequest::Lease,
-        MetaRequest::OpenSession { .. }
-        | MetaRequest::OpenWithToken { .. }
+        MetaRequest::Update(Once {
+            what: Update::OpenSession { .. },
+            ..
+        })
         | MetaRequest::CloseSession { .. }
         | MetaRequest::KeepAlive(_) => MetadataRequest::Session,
         MetaRequest::Heartbeat(_)
@@ -89,6 +91,7 @@ pub(super) fn read(shared: &Shared, readings: &mut Readings) {
     }
     if leadership.is_self {
         read_cluster(shared, &engine, readings);
+        read_key_service(shared, engine.leadership.term, readings);
     }
 }
 
@@ -137,5 +140,27 @@ fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readin
     readings.set(Reading::Orphans, counts.orphans as f64);
     if let Some(leases) = &*shared.caching.table.lock() {
         readings.set(Reading::LeasedInodes, leases.leased_inodes() as f64);
+    }
+}
+
+fn read_key_service(shared: &Shared, term: u64, readings: &mut Readings) {
+    let keys = shared.key_reports.lock().status(term, shared.clock.now());
+    if keys.addresses.is_empty() {
+        return;
+    }
+    let reports = || keys.reports.iter().filter_map(|(_, report)| report.as_ref());
+    let leader = reports().find(|report| report.serves);
+    let silent = keys.reports.iter().filter(|(name, report)| {
+        report.is_none() || leader.is_some_and(|leader| leader.unreached.contains(&MetaId(name.number)))
+    });
+    let faulty = reports().filter(|report| report.wrapper_fault.is_some());
+    readings.set(Reading::KeyServers, keys.addresses.len() as f64);
+    readings.set(Reading::KeyServersDown, silent.count() as f64);
+    readings.set(Reading::KeysAvailable, f64::from(u8::from(!keys.lacks_service)));
+    readings.set(Reading::KeyWrappersFailed, faulty.count() as f64);
+    let Some(leader) = leader else { return };
+    readings.set(Reading::VolumesWithoutKeyBackup, leader.backups.uncovered.len() as f64);
+    if let Some(lost) = &leader.lost {
+        readings.set(Reading::FilesWithoutKey, lost.values().flatten().sum::<u64>() as f64);
     }
 }

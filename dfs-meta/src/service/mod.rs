@@ -1,6 +1,7 @@
 //! The metadata server as a process: data directory, consensus, state, requests and background
 //! tasks.
 
+mod applied;
 mod ask;
 mod asker;
 mod assembly;
@@ -34,7 +35,7 @@ mod observed;
 mod obstacles;
 mod opens;
 mod owner;
-mod replaced;
+
 mod reports;
 mod request_error;
 mod running;
@@ -49,6 +50,7 @@ mod tasks;
 mod tests;
 mod tokens;
 mod trash;
+mod updates;
 mod users;
 mod volumes;
 mod wants;

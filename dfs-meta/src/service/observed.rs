@@ -9,8 +9,8 @@ use dfs_common::{MetaId, RoutingTable, codec};
 use tokio::sync::watch;
 
 use super::clock::Clock;
-use super::replaced::Replaced;
-use dfs_consensus::{MachineError, RowSink, RowSource, StateMachine};
+
+use dfs_consensus::{MachineError, Replaced, RowSink, RowSource, StateMachine};
 use dfs_namespace::command::Command;
 use dfs_namespace::state::State;
 use dfs_namespace::store::Store;
@@ -54,7 +54,8 @@ impl<S: Store> Observed<S> {
 
     fn publish(&self) {
         let mut table = self.state.routing().as_ref().clone();
-        self.replaced.learn(&table.moved);
+        self.replaced
+            .learn(table.moved.iter().map(|(&id, place)| (id, place.issue)));
         let mut moved = table.moved.clone();
         moved.retain(|id, _| self.members.contains_key(id));
         table.meta.clone_from(&self.members);

@@ -206,6 +206,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
     *term = Some(Term {
         leader: Leader {
             term: number,
+            began: now,
             leases: Leases::new(now, &table),
             moves: Moves::new(now),
             sessions: Sessions::new(now, sessions.into_iter().map(|info| info.session)),

@@ -77,8 +77,6 @@ pub(super) enum RequestError<'a> {
     TooManyWait,
     #[error("chain {0} has no serving member")]
     NoMember(ChainId),
-    #[error("meta-{0} is not in this server's configuration")]
-    NotConfigured(MetaId),
     #[error("{peer} answered with {answer:?}; do all programs have the same version?")]
     OtherAnswer { peer: NodeName, answer: &'a dyn Debug },
     #[error("{0} does not sign: its audit trail does not continue what it has signed before")]
@@ -106,7 +104,7 @@ impl Reason for RequestError<'_> {
             Self::NotLeader => ErrorCode::NotLeader,
             Self::OtherTrail(_) => ErrorCode::Corrupt,
             Self::NoMember(_) => ErrorCode::TooFewReplicas,
-            Self::NotConfigured(_) => ErrorCode::Unreachable,
+
             Self::OtherOutcome(_) | Self::CutOff(_) => ErrorCode::Internal,
         }
     }

@@ -24,15 +24,16 @@ use super::error::{StartError, Stopped};
 use super::key_reports::KeyReports;
 use super::metrics;
 use super::observed::Observed;
-use super::replaced::Replaced;
+
 use super::shared::Shared;
-use super::wire::{BetweenServers, Requests, ToStorage};
+use super::wire::{Requests, ToStorage};
 use super::witness::Witness;
 use crate::store::{SledStore, WriteBack};
 use dfs_consensus::clocks::Clocks;
 use dfs_consensus::room::Room;
 use dfs_consensus::{
-    Consensus, MachineError, RaftConsensus, RaftOptions, Seal, ServiceReport, StateMachine, reset_for_rebuild,
+    BetweenServers, Consensus, MachineError, RaftConsensus, RaftOptions, Replaced, Seal, ServiceReport, StateMachine,
+    reset_for_rebuild,
 };
 use dfs_namespace::NameHash;
 use dfs_namespace::state::State;
@@ -318,13 +319,12 @@ impl Base {
                 Arc::clone(&state),
                 Arc::clone(&self.clock),
                 self.members.clone(),
-                Replaced::open(data.replaced(), self.endpoint.clone(), Arc::clone(&service_report))?,
+                Replaced::open(data.replaced(), self.endpoint.clone(), Arc::clone(&service_report))
+                    .map_err(StartError::io("read", &data.replaced()))?,
             ));
-            let transport = Arc::new(BetweenServers::new(
-                self.endpoint.clone(),
-                &self.members,
-                machine.routing(),
-            ));
+            let routing = machine.routing();
+            let moved = move |id| routing.borrow().moved.get(&id).map(|place| place.address);
+            let transport = Arc::new(BetweenServers::new(self.endpoint.clone(), &self.members, moved));
             let mut options = RaftOptions::new(
                 self.cluster,
                 self.me,

@@ -1,31 +1,34 @@
-//! Carries out `dfs meta move` and `dfs meta replace` on the leader.
+//! Carries out the commands that move or replace a metadata server or a key server.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::members::Addresses;
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{CertificateIssue, ErrorCode, MetaId, MetaPlace, NodeName, Reason, Result};
+use dfs_common::{CertificateIssue, ErrorCode, MetaId, MetaPlace, NodeName, Reason, Result, Role};
 use tokio::time::Instant;
 use tracing::info;
 
 use super::shared::Shared;
 use super::status::ALIVE_WITHIN_MS;
-use dfs_namespace::command::{CommandKind, Outcome};
+use super::updates::Requester;
+use dfs_namespace::command::CommandKind;
 
 /// How often the leader checks the reports of the other servers.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Why a metadata server is not moved.
+/// Why a server is not moved.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("{0} is none of the metadata servers; see: dfs status")]
+    #[error("{0} is none of the metadata or key servers; see: dfs status")]
     Unknown(NodeName),
     #[error(
         "{late} has not confirmed yet that it refuses the old machine of {name}: make sure that it runs \
          and has room on its disk, and run this again"
     )]
     Unconfirmed { late: NodeName, name: NodeName },
-    #[error("{0} runs and answers: stop it first, or only give it another address (dfs meta move)")]
+    #[error("{0} runs and answers: stop it first, or only give it another address (dfs {role} move)", role = .0.role)]
     Runs(NodeName),
 }
 
@@ -39,61 +42,64 @@ impl Reason for Refusal {
     }
 }
 
-/// Moves a metadata server to another address or, with a higher certificate issue, to another
+/// Moves a server to another address or, with a higher certificate issue, to another
 /// machine. A replaced machine and its successor must never both vote. So a replacement succeeds
-/// only when every other server refuses the old machine, and will still do so after a restart.
+/// only when the rest of its group refuses the old machine, and will still do so after a restart.
 ///
 /// # Errors
 /// `NotFound` for a server that is not in the group, `InvalidArgument` for an unusable address,
 /// `Busy` for the replacement of a server that still answers, `Unreachable` if another server has
 /// not confirmed in time that it refuses the old machine.
-pub(super) async fn move_meta(
+pub(super) async fn move_server(
     shared: &Shared,
-    peer: NodeName,
-    (server, place): (MetaId, MetaPlace),
+    by: Requester,
+    (name, place): (NodeName, MetaPlace),
     time: Duration,
 ) -> Result<MetaResponse> {
-    info!(%peer, %server, ?place, "an administrator moves a metadata server");
+    info!(peer = %by.name, server = %name, ?place, "an administrator moves a server");
     let until = Instant::now() + time;
-    let name = NodeName::from(server);
-    let routing = Arc::clone(&shared.routing.borrow());
-    if !routing.meta.contains_key(&server) {
+    shared.consensus.read_barrier().await?;
+    let (server, routing) = (MetaId(name.number), Arc::clone(&shared.routing.borrow()));
+    let key_servers = shared.key_addresses()?;
+    let (group, issue, command) = match name.role {
+        Role::Meta => (
+            &routing.meta,
+            routing.moved.get(&server).map(|it| it.issue),
+            CommandKind::MoveMeta { server, place },
+        ),
+        Role::Keys => (
+            &key_servers,
+            shared.state.revoked()?.get(&name).copied(),
+            CommandKind::MoveKeys { server, place },
+        ),
+        _ => return Err(Refusal::Unknown(name).into()),
+    };
+    if !group.contains_key(&server) {
         return Err(Refusal::Unknown(name).into());
     }
-    dfs_chain::check_place(&routing, server, place)?;
-    let issue = routing
-        .moved
-        .get(&server)
-        .map(|before| before.issue)
-        .unwrap_or_default();
-    let replaces = place.issue > issue;
-    if replaces {
-        check_replaceable(shared, server)?;
+    if !shared.state.has_outcome(by.id)? {
+        let taken = key_servers
+            .iter()
+            .map(|(id, &at)| (NodeName::new(Role::Keys, id.0), at));
+        dfs_chain::check_place(&routing, name, place, taken)?;
+        if place.issue > issue.unwrap_or_default() && runs(shared, name) {
+            return Err(Refusal::Runs(name).into());
+        }
     }
-    let done = shared.propose(CommandKind::MoveMeta { server, place }, time).await?;
-    match done {
-        Outcome::Administered(done) => done?,
-        _ => return Err(ErrorCode::Internal.into()),
-    }
-    // Not `!replaces`: a repeated request finds its change already applied, and still has to wait.
+    shared.administer(by.once(command), time).await?;
+    // A repeated command finds its change already applied, and still has to wait.
     if place.issue == CertificateIssue::default() {
         return Ok(MetaResponse::Administered);
     }
-    let others: Vec<MetaId> = routing.meta.keys().copied().filter(|&id| id != server).collect();
     loop {
-        let self_reports = shared.consensus.status().self_reports;
-        let refuses = |id: &MetaId| {
-            let required = self_reports
-                .get(id)
-                .and_then(|report| report.service.requires.get(&server));
-            required.is_some_and(|&required| required >= place.issue)
-        };
-        match others.iter().find(|id| !refuses(id)) {
+        let required = required_of(shared, name);
+        let refuses = |id: &MetaId| *id == server || required.get(id) >= Some(&place.issue);
+        match group.keys().find(|id| !refuses(id)) {
             None => return Ok(MetaResponse::Administered),
             Some(_) if Instant::now() < until => tokio::time::sleep(LOOK_EVERY).await,
-            Some(&id) => {
+            Some(id) => {
                 return Err(Refusal::Unconfirmed {
-                    late: NodeName::from(id),
+                    late: NodeName::new(name.role, id.0),
                     name,
                 }
                 .into());
@@ -102,11 +108,37 @@ pub(super) async fn move_meta(
     }
 }
 
-fn check_replaceable(shared: &Shared, server: MetaId) -> Result<()> {
-    let name = NodeName::from(server);
-    let answered = shared.consensus.status().answered_ms_ago.get(&server).copied();
-    if server == shared.me || answered.is_some_and(|ms| ms < ALIVE_WITHIN_MS) {
-        return Err(Refusal::Runs(name).into());
+/// The issue that each server of its group has durably come to require of this one.
+fn required_of(shared: &Shared, name: NodeName) -> BTreeMap<MetaId, CertificateIssue> {
+    let server = MetaId(name.number);
+    if name.role == Role::Keys {
+        return shared.key_reports.lock().required_of(server);
     }
-    Ok(())
+    let reports = shared.consensus.status().self_reports.into_iter();
+    reports
+        .filter_map(|(id, report)| Some((id, *report.service.requires.get(&server)?)))
+        .collect()
+}
+
+fn runs(shared: &Shared, name: NodeName) -> bool {
+    let (server, engine) = (MetaId(name.number), shared.consensus.status());
+    if name.role == Role::Keys {
+        return shared
+            .key_reports
+            .lock()
+            .may_run(engine.leadership.term, shared.clock.now(), name);
+    }
+    server == shared.me
+        || engine
+            .answered_ms_ago
+            .get(&server)
+            .is_some_and(|&ms| ms < ALIVE_WITHIN_MS)
+}
+
+impl Shared {
+    pub(super) fn key_addresses(&self) -> Result<Addresses> {
+        let mut all = self.key_reports.lock().addresses();
+        all.extend(self.state.moved_key_servers()?);
+        Ok(all)
+    }
 }

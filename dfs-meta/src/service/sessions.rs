@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::wire::meta::{KeepAlive, MetaResponse, SESSION_LEASE_MS};
 use dfs_common::wire::observe::MountReport;
-use dfs_common::{InodeId, NodeName, Result, SessionId, Token, TokenId, UserId};
+use dfs_common::{InodeId, NodeName, Result, SessionId, UserId};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
 use tracing::info;
@@ -12,18 +12,25 @@ use tracing::info;
 use super::ask::Ask;
 use super::request_error::RequestError;
 use super::shared::{Shared, unexpected};
+use super::tokens;
+use super::updates::Requester;
 
 /// Longest session label.
 pub(super) const LABEL_MAX_BYTES: usize = 1024;
 
-/// `token`: what the mount has shown, and is limited to.
+/// With a token, the session may do only what that allows.
 pub(super) async fn open(
     shared: &Shared,
-    peer: NodeName,
+    by: Requester,
     label: String,
-    token: Option<(TokenId, Token)>,
+    token: Option<String>,
     time: Duration,
 ) -> Result<MetaResponse> {
+    let peer = by.name;
+    let token = match token {
+        Some(text) => Some(tokens::shown(shared, peer, &text).await?),
+        None => None,
+    };
     if label.len() > LABEL_MAX_BYTES {
         return Err(RequestError::TooLong {
             what: "a session label",
@@ -34,7 +41,10 @@ pub(super) async fn open(
     }
     // Administrators' terminals show it.
     let label = label.replace(char::is_control, "?");
-    shared.ask(|reply| Ask::MayOpen(peer, reply)).await??;
+    // Its own first copy may have reached the limit.
+    if !shared.state.has_outcome(by.id)? {
+        shared.ask(|reply| Ask::MayOpen(peer, reply)).await??;
+    }
     info!(%peer, label, "a session opens");
     let root = token.as_ref().map_or(InodeId::ROOT, |(_, token)| token.inode);
     // With a token, a mapped host acts as the one user who gave it.
@@ -49,7 +59,10 @@ pub(super) async fn open(
         }
         None => CommandKind::OpenSession { label },
     };
-    match shared.propose(command, time).await? {
+    match shared.propose(by.once(command), time).await? {
+        Outcome::SessionOpened(session) if !shared.state.has_session(session)? => {
+            Err(RequestError::Ended(session).into())
+        }
         Outcome::SessionOpened(session) => {
             shared.ask(|reply| Ask::SessionOpened(peer, session, reply)).await?;
             Ok(MetaResponse::SessionOpened {
@@ -82,9 +95,13 @@ pub(super) async fn close(shared: &Shared, session: SessionId, time: Duration) -
 }
 
 /// An administrator ends the session of a mount.
-pub(super) async fn evict(shared: &Shared, peer: NodeName, session: SessionId, time: Duration) -> Result<MetaResponse> {
-    info!(%peer, %session, "an administrator ends a session");
-    end(shared, session, Mount::MayRun, time).await?;
+pub(super) async fn evict(shared: &Shared, by: Requester, session: SessionId, time: Duration) -> Result<MetaResponse> {
+    info!(peer = %by.name, %session, "an administrator ends a session");
+    let (until, sessions) = (Instant::now() + time, vec![session]);
+    shared
+        .propose(by.once(CommandKind::EndSessions { sessions }), time)
+        .await?;
+    forget(shared, vec![session], Mount::MayRun, until).await?;
     Ok(MetaResponse::Administered)
 }
 
@@ -116,6 +133,11 @@ pub(super) async fn end_all(shared: &Shared, sessions: Vec<SessionId>, mount: Mo
         sessions: sessions.clone(),
     };
     shared.propose(command, time).await?;
+    forget(shared, sessions, mount, until).await
+}
+
+/// Drops what the leader keeps for sessions that have ended.
+async fn forget(shared: &Shared, sessions: Vec<SessionId>, mount: Mount, until: Instant) -> Result<()> {
     if mount == Mount::MayRun
         && let Some(&session) = sessions.last()
         && let Err(error) = shared.fence_off(session, until).await

@@ -6,14 +6,16 @@ use std::sync::Arc;
 
 use dfs_common::wire::meta::{
     ClusterStatus, KEEPERS_MAX, Keeper, MetaResponse, MetaStatus, OLD_ADDRESSES_MAX, OldAddress, PANICKED_MAX,
-    Panicked, SessionStatus, WRONG_CLOCKS_MAX, WrongClock,
+    Panicked, SessionStatus, ShortTrail, WRONG_CLOCKS_MAX, WrongClock,
 };
-use dfs_common::{InodeId, MetaId, NodeName, Result, RoutingTable, SessionId};
+use dfs_common::{InodeId, MetaId, NodeName, Result, Role, RoutingTable, SessionId};
 
 use super::ask::Ask;
+use super::key_reports::KeyStatus;
 use super::leader::{Configured, SoftStatus};
 use super::shared::Shared;
 use dfs_consensus::SelfReport;
+use dfs_consensus::clocks::is_near;
 
 /// A metadata server counts as alive if it answered within this time.
 pub(super) const ALIVE_WITHIN_MS: u64 = 2_000;
@@ -40,13 +42,19 @@ pub(super) async fn sessions(shared: &Shared) -> Result<MetaResponse> {
     Ok(MetaResponse::Sessions(sessions))
 }
 
-/// Wrong clocks: those of metadata servers first, then those of clients.
-fn wrong_clocks(shared: &Shared, of_sessions: &BTreeMap<SessionId, i64>) -> Result<Vec<WrongClock>> {
+/// Wrong clocks: those of metadata and key servers first, then those of clients.
+fn wrong_clocks(shared: &Shared, keys: &KeyStatus, of_sessions: &BTreeMap<SessionId, i64>) -> Result<Vec<WrongClock>> {
     const MS: i64 = 1_000_000;
-    let servers = shared.clock.wrong(shared.me).into_iter();
+    let servers = shared
+        .clock
+        .wrong(shared.me)
+        .into_iter()
+        .map(|(id, ns)| (NodeName::from(id), ns));
+    let key_servers = keys.recent.iter().map(|(name, last)| (*name, last.clock_ahead_ns));
     let mut wrong: Vec<_> = servers
-        .map(|(id, ahead_ns)| WrongClock {
-            whose: NodeName::from(id).to_string(),
+        .chain(key_servers.filter(|&(_, ns)| !is_near(ns, 0)))
+        .map(|(name, ahead_ns)| WrongClock {
+            whose: name.to_string(),
             ahead_ms: ahead_ns / MS,
         })
         .collect();
@@ -96,9 +104,33 @@ fn old_addresses(
         stale.into_iter().map(move |server| OldAddress {
             whose: whose.clone(),
             server,
+            role: Role::Meta,
         })
     });
     Ok(each.take(OLD_ADDRESSES_MAX).collect())
+}
+
+/// The same for the configurations of key servers, which name both groups.
+fn old_addresses_of_key_servers(shared: &Shared, keys: &KeyStatus, routing: &RoutingTable) -> Result<Vec<OldAddress>> {
+    let moved = shared.state.moved_key_servers()?;
+    let mut found = Vec::new();
+    for (whose, last) in &keys.recent {
+        for (name, address) in &last.check_in.configured {
+            let (server, role) = (MetaId(name.number), name.role);
+            let present = match role {
+                Role::Keys => moved.get(&server),
+                _ => routing.moved.get(&server).map(|place| &place.address),
+            };
+            if present.is_some_and(|present| present != address) {
+                found.push(OldAddress {
+                    whose: whose.to_string(),
+                    server,
+                    role,
+                });
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Metadata servers whose address in this configuration is out of date. Only servers that were
@@ -112,14 +144,23 @@ fn stale(configured: &BTreeMap<MetaId, SocketAddr>, routing: &RoutingTable) -> V
         .collect()
 }
 
-/// Metadata servers, storage nodes and mounts that recently hit bugs in dfs.
-fn panicked(shared: &Shared, soft: &SoftStatus, self_reports: &BTreeMap<MetaId, SelfReport>) -> Result<Vec<Panicked>> {
+/// Servers and mounts that recently hit bugs in dfs.
+fn panicked(
+    shared: &Shared,
+    (soft, keys): (&SoftStatus, &KeyStatus),
+    self_reports: &BTreeMap<MetaId, SelfReport>,
+) -> Result<Vec<Panicked>> {
     let servers = self_reports
         .iter()
         .map(|(&id, report)| (NodeName::from(id), report.panics.clone()));
     let nodes = soft.panicked_nodes.iter();
     let nodes = nodes.map(|(id, panics)| (NodeName::from(*id), Some(panics.clone())));
+    let key_servers = keys
+        .recent
+        .iter()
+        .map(|(name, last)| (*name, last.check_in.report.panics.clone()));
     let mut found: Vec<_> = servers
+        .chain(key_servers)
         .chain(nodes)
         .filter_map(|(name, panics)| {
             Some(Panicked {
@@ -185,16 +226,33 @@ pub(super) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
     let servers = servers.filter_map(|(&id, _)| Some((NodeName::from(id), *routing.meta.get(&id)?)));
     let nodes = soft.ports_taken.iter();
     let nodes = nodes.filter_map(|&id| Some((NodeName::from(id), routing.address(id)?)));
-    let ports_taken = servers.chain(nodes).collect();
-    let panicked = panicked(shared, &soft, &self_reports)?;
-    let old_addresses = old_addresses(shared, &soft.configured, &self_reports, &routing)?;
-    let (key_servers, lacks_key_service) = shared
+    let keys = shared
         .key_reports
         .lock()
         .status(engine.leadership.term, shared.clock.now());
-    Ok(ClusterStatus {
-        key_servers,
-        lacks_key_service,
+    let key_servers = keys.recent.iter().map(|(name, last)| (*name, &last.check_in.report));
+    let key_servers = key_servers.filter_map(|(name, report)| report.port_taken.then_some((name, report.address)));
+    let ports_taken = servers.chain(key_servers).chain(nodes).collect();
+    let panicked = panicked(shared, (&soft, &keys), &self_reports)?;
+    let mut old_addresses = old_addresses(shared, &soft.configured, &self_reports, &routing)?;
+    old_addresses.extend(old_addresses_of_key_servers(shared, &keys, &routing)?);
+    old_addresses.truncate(OLD_ADDRESSES_MAX);
+    let unheard = meta.iter().filter(|(_, it)| it.alive && it.room.is_none());
+    let unheard = unheard.map(|(&id, _)| NodeName::from(id));
+    let unheard = unheard
+        .chain(soft.unheard.iter().map(|&id| id.into()))
+        .chain(keys.unheard.iter().copied())
+        .collect();
+    let recorded = shared.state.health()?;
+    let mut status = ClusterStatus {
+        clocks: wrong_clocks(shared, &keys, &soft.wrong_clocks)?,
+        key_servers: keys.reports,
+        lacks_key_service: keys.lacks_service,
+        key_addresses: shared.key_addresses()?,
+        unheard,
+        locked_out: BTreeMap::new(),
+        unconfirmed: Vec::new(),
+        short_trail: short_trail(shared)?,
         expiring: shared.expiring.lock().list(shared.clock.command_time()),
         cluster: shared.cluster,
         leader: engine.leadership.leader,
@@ -207,11 +265,32 @@ pub(super) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         sessions: soft.sessions,
         inodes: counts.inodes,
         orphans: counts.orphans,
-        clocks: wrong_clocks(shared, &soft.wrong_clocks)?,
+
         old_addresses,
         keepers: keepers(shared, &soft.keepers)?,
         ports_taken,
         panicked,
-        muted: shared.state.health()?.muted(shared.clock.command_time()),
-    })
+        muted: recorded.muted(shared.clock.command_time()),
+    };
+    status.locked_out = locked_out(shared, &status);
+    status.unconfirmed = dfs_health::unconfirmed(&status, recorded.present(), soft.led_ms);
+    Ok(status)
+}
+
+/// Servers that seem to be down, and whose connections this one refuses.
+fn locked_out(shared: &Shared, status: &ClusterStatus) -> BTreeMap<NodeName, String> {
+    let refused = |(name, address)| Some((name, shared.storage.refusal_of(name, address)?));
+    dfs_health::silent_servers(status).filter_map(refused).collect()
+}
+
+fn short_trail(shared: &Shared) -> Result<Option<ShortTrail>> {
+    let Some(oldest) = shared.state.audit_cut_at()? else {
+        return Ok(None);
+    };
+    let age_s = shared.clock.command_time().nanos.saturating_sub(oldest.nanos) / 1_000_000_000;
+    let (seconds, wanted_days) = (
+        u32::try_from(age_s.max(0)).unwrap_or(u32::MAX),
+        shared.state.audit_days()?,
+    );
+    Ok((seconds / (24 * 60 * 60) < wanted_days).then_some(ShortTrail { seconds, wanted_days }))
 }

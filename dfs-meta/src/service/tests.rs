@@ -27,9 +27,9 @@ use tokio_util::task::TaskTracker;
 use super::assembly::{Parts, assemble};
 use super::clock::Clock;
 use super::observed::Observed;
-use super::replaced::Replaced;
 use super::shared::{Shared, StorageCaller};
 use super::{asker, dispatch};
+use dfs_consensus::Replaced;
 use dfs_consensus::{Consensus, ConsensusError, ConsensusStatus, Leadership, StateMachine};
 use dfs_namespace::NameHash;
 use dfs_namespace::state::State;
@@ -40,6 +40,7 @@ mod caching;
 mod greed;
 mod leading;
 mod sessions;
+mod updates;
 
 struct Hash;
 
@@ -319,7 +320,11 @@ impl World {
     }
 
     async fn session(&self) -> SessionId {
-        let request = MetaRequest::OpenSession { label: "test".into() };
+        let request = dfs_common::wire::meta::Update::OpenSession {
+            label: "test".into(),
+            token: None,
+        }
+        .once();
         match self.call(CLIENT, request).await {
             MetaResponse::SessionOpened { session, .. } => session,
             other => panic!("{other:?}"),

@@ -13,7 +13,8 @@ use tracing::info;
 
 use super::request_error::RequestError;
 use super::shared::{Shared, unexpected};
-use super::{sessions, users};
+use super::updates::Requester;
+use super::users;
 use dfs_common::wire::meta::MetaResponse;
 
 #[derive(Debug, thiserror::Error)]
@@ -27,7 +28,7 @@ impl Reason for NotAsked {
 }
 
 /// Verifies a token that its holder shows.
-async fn shown(shared: &Shared, peer: NodeName, text: &str) -> Result<(TokenId, Token)> {
+pub(super) async fn shown(shared: &Shared, peer: NodeName, text: &str) -> Result<(TokenId, Token)> {
     shared.consensus.read_barrier().await?;
     let now = seconds(shared.clock.command_time().nanos);
     let claims = verify(text, &public_keys(shared)?, shared.cluster, now)?;
@@ -40,18 +41,6 @@ async fn shown(shared: &Shared, peer: NodeName, text: &str) -> Result<(TokenId, 
         giver: &claims.sub,
     })?;
     Ok((id, token))
-}
-
-/// Opens a session that may do only what the token allows.
-pub(super) async fn open_session(
-    shared: &Shared,
-    peer: NodeName,
-    label: String,
-    token: &str,
-    time: Duration,
-) -> Result<MetaResponse> {
-    let token = shown(shared, peer, token).await?;
-    sessions::open(shared, peer, label, Some(token), time).await
 }
 
 fn signer(shared: &Shared) -> Result<Option<Signer>> {
@@ -71,11 +60,12 @@ fn seconds(nanos: i64) -> u64 {
 
 pub(super) async fn issue(
     shared: &Arc<Shared>,
-    peer: NodeName,
+    by: Requester,
     request: TokenRequest,
     within: Option<String>,
     time: Duration,
 ) -> Result<MetaResponse> {
+    let peer = by.name;
     let within = match within {
         Some(text) => Some(shown(shared, peer, &text).await?.0),
         None => None,
@@ -94,7 +84,11 @@ pub(super) async fn issue(
         },
     };
     let until = Instant::now() + time;
-    let (token, user) = match shared.propose_claimed(command, SessionId::SYSTEM, &[], until).await? {
+    // A further copy gets the id that the first one has drawn.
+    let (id, token, user) = match shared
+        .propose_claimed(by.once(command), SessionId::SYSTEM, &[], until)
+        .await?
+    {
         (Outcome::TokenIssued(issued), _) => issued?,
         (other, _) => return Err(unexpected(&other)),
     };
@@ -148,11 +142,14 @@ fn claims(shared: &Shared, id: TokenId, token: &Token, user: &User) -> Result<Cl
 }
 
 /// Its sessions end before this returns.
-pub(super) async fn revoke(shared: &Shared, peer: NodeName, id: TokenId, time: Duration) -> Result<MetaResponse> {
+pub(super) async fn revoke(shared: &Shared, by: Requester, id: TokenId, time: Duration) -> Result<MetaResponse> {
     let until = Instant::now() + time;
-    let by = UserId::of(peer);
-    info!(%peer, %id, "a token is revoked");
-    match shared.propose(CommandKind::RevokeToken { id, by }, time).await? {
+    info!(peer = %by.name, %id, "a token is revoked");
+    let command = CommandKind::RevokeToken {
+        id,
+        by: UserId::of(by.name),
+    };
+    match shared.propose(by.once(command), time).await? {
         Outcome::Administered(done) => done?,
         other => return Err(unexpected(&other)),
     }

@@ -3,26 +3,32 @@
 use std::time::Duration;
 
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{NodeName, Result, TrashId};
+use dfs_common::{InodeId, Result, SessionId, TrashId};
 use dfs_namespace::command::CommandKind;
 use tracing::info;
 
 use super::request_error::RequestError;
 use super::shared::Shared;
+use super::updates::Requester;
 
 /// Entries of the trash in one request or answer.
 const TRASH_PAGE_MAX: u32 = 512;
 
-pub(super) async fn list(shared: &Shared, after: Option<TrashId>, limit: u32) -> Result<MetaResponse> {
+pub(super) async fn list(
+    shared: &Shared,
+    below: (SessionId, InodeId),
+    after: Option<TrashId>,
+    limit: u32,
+) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
     let limit = limit.clamp(1, TRASH_PAGE_MAX) as usize;
-    let (entries, next) = shared.blocking(move |state| state.trash(after, limit)).await?;
+    let (entries, next) = shared.blocking(move |state| state.trash(below, after, limit)).await?;
     Ok(MetaResponse::Trash { entries, next })
 }
 
 pub(super) async fn empty(
     shared: &Shared,
-    peer: NodeName,
+    by: Requester,
     entries: Vec<TrashId>,
     time: Duration,
 ) -> Result<MetaResponse> {
@@ -34,6 +40,6 @@ pub(super) async fn empty(
         }
         .into());
     }
-    info!(%peer, entries = entries.len(), "the trash is emptied");
-    shared.administer(CommandKind::EmptyTrash(entries), time).await
+    info!(peer = %by.name, entries = entries.len(), "the trash is emptied");
+    shared.administer(by.once(CommandKind::EmptyTrash(entries)), time).await
 }

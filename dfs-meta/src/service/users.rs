@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dfs_common::wire::callback::CallbackKind;
 use dfs_common::wire::lease::LeasedRequest;
-use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Once, Update};
 use dfs_common::{Capability, ErrorCode, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
 use dfs_namespace::Obstacle;
 use dfs_namespace::command::{CommandKind, Open, Outcome};
@@ -18,6 +18,7 @@ use super::caching::check_count;
 use super::request_error::RequestError;
 use super::sessions::{self, Mount};
 use super::shared::{Applied, Shared, unexpected};
+use super::updates::Requester;
 use super::volumes;
 
 /// How long the checks of one request run before other tasks get the thread. One check may climb a
@@ -54,7 +55,11 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         | MetaRequest::Leased(LeasedRequest::Read { session, .. })
         | MetaRequest::Reserve { session, .. }
         | MetaRequest::Running { session, .. }
-        | MetaRequest::Allow(AllowanceRequest { session, .. })
+        | MetaRequest::Update(Once {
+            what: Update::Allow(AllowanceRequest { session, .. }),
+            ..
+        })
+        | MetaRequest::Trash { session, .. }
         | MetaRequest::Opens { session, .. }
         | MetaRequest::Report { session, .. }
         | MetaRequest::Capability { session, .. } => Some(*session),
@@ -114,9 +119,10 @@ pub(super) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
             need(shared, session, &[call.inode], may, until).await
         }
         // Otherwise anybody could reserve the room of every volume.
-        MetaRequest::Allow(AllowanceRequest { file: Some(file), .. }) => {
-            need(shared, session, &[*file], |it| it.write, until).await
-        }
+        MetaRequest::Update(Once {
+            what: Update::Allow(AllowanceRequest { file: Some(file), .. }),
+            ..
+        }) => need(shared, session, &[*file], |it| it.write, until).await,
         MetaRequest::Running { inode, .. } | MetaRequest::Opens { inode, .. } => {
             need(shared, session, &[*inode], |it| it.read, until).await
         }
@@ -203,11 +209,11 @@ pub(super) async fn list(shared: &Shared) -> Result<MetaResponse> {
 /// The sessions of a principal that is disabled or removed end before this returns.
 pub(super) async fn change(
     shared: &Shared,
-    peer: NodeName,
+    by: Requester,
     change: PrincipalChange,
     time: Duration,
 ) -> Result<MetaResponse> {
-    info!(%peer, ?change, "an administrator changes principals");
+    info!(peer = %by.name, ?change, "an administrator changes principals");
     let until = Instant::now() + time;
     let ends_sessions = match &change {
         PrincipalChange::Set(_, user, _) => user.disabled,
@@ -215,7 +221,7 @@ pub(super) async fn change(
     };
     let secret = dfs_crypto::key::fresh_secret().map_err(dfs_common::Error::from)?;
     match shared
-        .propose(CommandKind::ChangePrincipals { change, secret }, time)
+        .propose(by.once(CommandKind::ChangePrincipals { change, secret }), time)
         .await?
     {
         Outcome::UserAdded(added) => return added.map(MetaResponse::UserAdded),

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::shared::{Applied, Shared, unexpected};
+use super::updates::Requester;
 
 /// Removed files count until their chunks are gone. A creation that finds a volume full waits for
 /// that.
@@ -18,8 +19,13 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) async fn allow(shared: &Shared, request: AllowanceRequest, time: Duration) -> Result<MetaResponse> {
-    match shared.propose(CommandKind::AllowOwner(request), time).await? {
+pub(super) async fn allow(
+    shared: &Shared,
+    by: Requester,
+    request: AllowanceRequest,
+    time: Duration,
+) -> Result<MetaResponse> {
+    match shared.propose(by.once(CommandKind::AllowOwner(request)), time).await? {
         Outcome::Allowed(allowed) => allowed.map(MetaResponse::Allowed),
         other => Err(unexpected(&other)),
     }
@@ -97,13 +103,13 @@ pub(super) async fn note_open(shared: &Shared, open: Open) -> Result<()> {
 
 pub(super) async fn set(
     shared: &Arc<Shared>,
-    peer: NodeName,
+    by: Requester,
     (directory, change): (InodeId, VolumeChange),
     time: Duration,
 ) -> Result<MetaResponse> {
     let until = Instant::now() + time;
-    info!(%peer, %directory, ?change, "an administrator changes a volume");
-    let command = CommandKind::ChangeVolume { directory, change };
+    info!(peer = %by.name, %directory, ?change, "an administrator changes a volume");
+    let command = by.once(CommandKind::ChangeVolume { directory, change });
     let done = shared
         .propose_claimed(command, SessionId::SYSTEM, &[directory], until)
         .await?;

@@ -1,7 +1,5 @@
-//! The service's side of the network: incoming requests, and calls to other metadata servers and to
-//! storage nodes.
+//! The service's side of the network: incoming requests, and calls to storage nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,22 +9,18 @@ use async_trait::async_trait;
 use dfs_common::config::Pacing;
 use dfs_common::wire::Lane;
 use dfs_common::wire::lease::LeasedRequest;
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, Once, Update};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Incarnation, MetaId, Result, RoutingTable, StorageId, Whereabouts, codec};
+use dfs_common::{Incarnation, NodeName, Result, StorageId, codec};
 use dfs_metrics::{METADATA, Operation};
-use dfs_net::{Class, Endpoint, Incoming, NetError, Outgoing, Service, Weight};
+use dfs_net::{Class, Endpoint, Incoming, Outgoing, Service, Weight};
 use dfs_tasks::Span;
-use parking_lot::Mutex;
-use tokio::sync::watch;
-use tracing::error;
 
 use super::certificates::Gate;
-use super::request_error::RequestError;
+
 use super::shared::{Shared, StorageCaller};
 use super::{asker, dispatch, metrics};
-use dfs_consensus::Transport;
 
 /// Typical size of a directory page with names and attributes.
 const PAGE_BYTES: usize = 256 << 10;
@@ -73,7 +67,9 @@ impl Service for Requests {
             | MetaRequest::Leased(_)
             | MetaRequest::CallBack(_)
             | MetaRequest::Capability { .. }
-            | MetaRequest::Allow(_)
+            | MetaRequest::Update(Once {
+                what: Update::Allow(_), ..
+            })
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
             | MetaRequest::Consensus { .. } => (Class::Short, 0),
@@ -130,95 +126,6 @@ impl Service for Requests {
     }
 }
 
-/// Sends consensus messages over the control lane.
-#[derive(Debug)]
-pub(super) struct BetweenServers {
-    endpoint: Endpoint,
-    routing: watch::Receiver<Arc<RoutingTable>>,
-    places: Mutex<BTreeMap<MetaId, Whereabouts>>,
-    refused_by: Mutex<BTreeSet<MetaId>>,
-}
-
-impl BetweenServers {
-    pub(super) fn new(
-        endpoint: Endpoint,
-        configured: &BTreeMap<MetaId, SocketAddr>,
-        routing: watch::Receiver<Arc<RoutingTable>>,
-    ) -> Self {
-        let places = configured.iter().map(|(&id, &address)| (id, Whereabouts::new(address)));
-        Self {
-            endpoint,
-            routing,
-            places: Mutex::new(places.collect()),
-            refused_by: Mutex::default(),
-        }
-    }
-
-    /// The address where the server was last reached, or the one to which the group has moved it.
-    fn address(&self, of: MetaId) -> Option<SocketAddr> {
-        let moved = self.routing.borrow().moved.get(&of).map(|place| place.address);
-        let mut places = self.places.lock();
-        let place = places.get_mut(&of)?;
-        if let Some(moved) = moved {
-            place.hear(moved);
-        }
-        Some(place.address())
-    }
-
-    /// Records how a call to that server ended.
-    fn note(&self, server: MetaId, at: SocketAddr, error: Option<&NetError>) {
-        match error {
-            None | Some(NetError::Remote(_)) => {
-                self.refused_by.lock().remove(&server);
-                return;
-            }
-            // Only the first refusal is logged: the others would be the same.
-            Some(error @ NetError::Refused { .. }) if self.refused_by.lock().insert(server) => {
-                error!(%error, "a metadata server refuses this one");
-            }
-            Some(_) => {}
-        }
-        let mut places = self.places.lock();
-        // Several calls to one address may fail together. Only the first one switches to the next
-        // address.
-        if let Some(place) = places.get_mut(&server).filter(|place| place.address() == at) {
-            place.failed();
-        }
-    }
-}
-
-#[async_trait]
-impl Transport for BetweenServers {
-    async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> Result<Vec<u8>> {
-        let address = self.address(to).ok_or_else(|| RequestError::NotConfigured(to))?;
-        let peer = self.endpoint.peer(to.into(), address);
-        let request = MetaRequest::Consensus { kind, body };
-        let answer: std::result::Result<(MetaResponse, _), _> = peer.call(Lane::Control, &request, &[], deadline).await;
-        self.note(to, address, answer.as_ref().err());
-        let (answer, _) = answer?;
-        match answer {
-            MetaResponse::Consensus { body } => Ok(body),
-            MetaResponse::Failed(e) => Err(e),
-            other => Err(RequestError::OtherAnswer {
-                peer: to.into(),
-                answer: &other,
-            }
-            .into()),
-        }
-    }
-
-    async fn death(&self, of: MetaId) {
-        match self.address(of) {
-            Some(address) => self.endpoint.peer(of.into(), address).death(None).await,
-            None => std::future::pending().await,
-        }
-    }
-
-    fn is_port_taken(&self) -> bool {
-        self.endpoint.is_port_taken()
-    }
-}
-
 /// Calls storage nodes over the control lane.
 #[derive(Debug)]
 pub(super) struct ToStorage {
@@ -237,6 +144,10 @@ impl StorageCaller for ToStorage {
         let peer = self.endpoint.peer(node.into(), address);
         let (answer, _) = peer.call(Lane::Control, request, &[], deadline).await?;
         Ok(answer)
+    }
+
+    fn refusal_of(&self, server: NodeName, address: SocketAddr) -> Option<String> {
+        self.endpoint.refusal_of(server, address)
     }
 
     async fn death(&self, node: StorageId, address: SocketAddr, incarnation: Incarnation) {

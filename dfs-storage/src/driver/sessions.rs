@@ -45,6 +45,7 @@ impl Sessions {
                     revoked,
                     access: newest_key(newer.access, older.access),
                     next: newer.next,
+                    key_servers: newer.key_servers,
                     live: newer.live.into_iter().filter(|&live| older.admits(live)).collect(),
                 }
             }
@@ -79,6 +80,7 @@ mod tests {
             live: live.iter().copied().map(SessionId).collect(),
             access: None,
             revoked: std::collections::BTreeMap::new(),
+            key_servers: [].into(),
         }
     }
 

@@ -209,6 +209,10 @@ impl DamageTable {
         self.noted.notify_one();
     }
 
+    pub(crate) fn first_open(&self, limit: usize) -> Vec<ChunkId> {
+        self.table.lock().open.keys().take(limit).copied().collect()
+    }
+
     /// Chunks that are due for an attempt.
     pub(crate) fn due(&self) -> Vec<ChunkId> {
         let now = Instant::now();

@@ -16,6 +16,7 @@ mod capabilities;
 mod capacity;
 mod clock;
 mod damage;
+mod damage_file;
 mod directory;
 mod directory_error;
 mod handler;

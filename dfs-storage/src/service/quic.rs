@@ -98,6 +98,7 @@ impl Transport for QuicTransport {
                 self.endpoint.hear_time(answer.time);
                 if let Some(list) = &answer.sessions {
                     self.endpoint.refuse(&list.revoked);
+                    self.endpoint.hear_key_servers(&list.key_servers);
                 }
             }
             Ok(response)

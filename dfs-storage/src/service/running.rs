@@ -15,6 +15,7 @@ use super::aside::AsideSlot;
 use super::capabilities::Capabilities;
 use super::clock::Clock;
 use super::damage::DamageTable;
+use super::damage_file;
 use super::directory::DataDirectory;
 use super::network::NodeNetwork;
 use super::node::Node;
@@ -79,6 +80,8 @@ impl Running {
             stopping: CancellationToken::new(),
         });
         node.note_recovery(&opened.report);
+        let damage_list = opened.directory.path().join(damage_file::NAME);
+        let damaged = damage_file::load(&node, &damage_list);
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(membership::heartbeats(Arc::clone(&node)));
         tasks.spawn(membership::routing(Arc::clone(&node)));
@@ -87,6 +90,7 @@ impl Running {
         tasks.spawn(ticks(Arc::clone(&node)));
         tasks.spawn(upkeep::run(Arc::clone(&node)));
         tasks.spawn(mender::run(Arc::clone(&node)));
+        tasks.spawn(damage_file::run(Arc::clone(&node), damage_list, damaged));
         tasks.spawn(scrubber::run(Arc::clone(&node)));
         tasks.spawn(aside_removal::run(
             Arc::clone(&node),

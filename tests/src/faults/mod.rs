@@ -13,6 +13,7 @@ pub mod names;
 pub mod overwrites;
 pub mod power;
 pub mod registers;
+pub mod rotations;
 pub mod run;
 pub mod schedule;
 

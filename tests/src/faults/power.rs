@@ -1,5 +1,5 @@
-//! Many power cuts of one cluster under load: one victim, two, all storage nodes, or all servers at
-//! once.
+//! Many power cuts of one cluster under load: one victim, two, all storage nodes, all key servers,
+//! or all servers at once. Keys rotate meanwhile.
 //!
 //! After each cut the victims start again with what their disks had synced, and the cluster has to
 //! become healthy by itself. Every [`CUTS_BETWEEN_CHECKS`] cuts the load stops, and everything that
@@ -16,7 +16,8 @@ use super::draw::Draw;
 use super::load::{Load, Plan, Promise};
 use super::overwrites::tally::Tally;
 use super::overwrites::{DOOMED, Files, MOUNTS, Overwrites};
-use super::schedule::STORAGE;
+use super::rotations::Rotations;
+use super::schedule::{KEYS, SERVERS, STORAGE};
 use crate::host_cluster::HostCluster;
 use crate::interrupt::is_interrupted;
 
@@ -60,7 +61,7 @@ pub enum AfterLoss {
 pub enum Victims {
     /// One server, or two.
     OneOrTwo,
-    /// Also all storage nodes, or all servers.
+    /// Also all storage nodes, all key servers, or all servers.
     Any,
     /// All servers every other time, otherwise some: the hardest on data.
     All,
@@ -191,11 +192,18 @@ pub fn run(options: &Options) -> Report {
     let mut report = Report::default();
     let mut draw = Draw::new(options.seed);
     let end = Instant::now() + Duration::from_secs(options.seconds);
+    let rotations = Rotations::start(&cluster);
     let mut stage = 0;
     while report.may_go_on(options) && Instant::now() < end {
         stage += 1;
         run_stage(&mut cluster, options, stage, end, &mut draw, &mut report);
         say(&format!("{} cuts in {} events, checked", report.cuts, report.events));
+    }
+    if !report.is_broken {
+        match rotations.finish(&cluster) {
+            Ok(line) => report.load.push(line),
+            Err(failure) => report.broke(failure),
+        }
     }
     if !report.failures.is_empty() {
         let at = options.keep.join(format!("power-{}", options.seed));
@@ -260,6 +268,9 @@ fn run_stage(
     if let Err(said) = cluster.wait_healthy(HEALED_WITHIN) {
         report.broke(format!("after the checks: {said}"));
     }
+    if let Some(Err(failure)) = (!report.is_broken).then(|| cluster.read_anew()) {
+        report.broke(failure);
+    }
     let verified = cluster.admin(&["chain", "verify", "--deep"]);
     if !verified.ok() {
         report.broke(format!("replicas differ:\n{}{}", verified.stdout, verified.stderr));
@@ -277,15 +288,16 @@ fn kill_and_mount(cluster: &mut HostCluster, overwrites: &Overwrites, report: &m
 
 /// Chooses the servers that lose power, and returns a name for that choice.
 fn draw_victims(draw: &mut Draw, who: Victims, event: u64) -> (Vec<usize>, &'static str) {
-    let one = draw.below(6) as usize;
-    let two = vec![one, (one + draw.between(1, 5) as usize) % 6];
-    let all = (0..6).collect();
+    let one = draw.below(SERVERS as u64) as usize;
+    let two = vec![one, (one + draw.between(1, 8) as usize) % SERVERS];
+    let all = (0..SERVERS).collect();
     match (who, draw.below(100)) {
         (Victims::All, _) if event.is_multiple_of(2) => (all, "all"),
         (Victims::All, 0..40) => (STORAGE.to_vec(), "all storage"),
         (_, 0..55) => (vec![one], "nobody"),
         (Victims::OneOrTwo, _) | (_, 55..80) => (two, "another"),
-        (_, 80..88) => (STORAGE.to_vec(), "all storage"),
+        (_, 80..86) => (STORAGE.to_vec(), "all storage"),
+        (_, 86..92) => (KEYS.to_vec(), "all key servers"),
         _ => (all, "all"),
     }
 }
@@ -370,7 +382,7 @@ fn heal(cluster: &mut HostCluster, report: &mut Report, victims: &[usize], toget
     report.revived.extend(revived);
     for index in victims {
         let server = &cluster.servers[*index];
-        let role = if server.is_meta { "metadata" } else { "storage" };
+        let role = ["metadata", "storage", "keys"][index / 3];
         let row = report.rows.entry((role, server.disk_kind, together)).or_default();
         row.cuts += 1;
         row.healing.push(healed);

@@ -11,6 +11,7 @@ use super::draw::Draw;
 use super::inject::Active;
 use super::load::{Load, Plan, Promise};
 use super::overwrites::{Files, MOUNTS, Overwrites};
+use super::rotations::Rotations;
 use super::schedule::{Kind, Round};
 use crate::host_cluster::HostCluster;
 use crate::interrupt::is_interrupted;
@@ -147,6 +148,7 @@ impl Runner<'_> {
         };
         let load = Load::start(&plan, self.cluster.log("load"));
         thread::sleep(Duration::from_millis(500));
+        let rotations = Rotations::start(&self.cluster);
         let mut draw = Draw::new(self.options.seed);
         let end = Instant::now() + Duration::from_secs(self.options.seconds);
         while Instant::now() < end && self.report.passed() && !is_interrupted() {
@@ -169,6 +171,13 @@ impl Runner<'_> {
         }
         if self.report.passed() {
             self.heal("the end of the checks");
+        }
+        if self.report.passed() {
+            match rotations.finish(&self.cluster) {
+                Ok(line) => self.report.load.push(line),
+                Err(failure) => self.fail(failure),
+            }
+            self.heal("the last rotation");
         }
         let verified = self.cluster.admin(&["chain", "verify", "--deep"]);
         if self.report.passed() && !verified.ok() {
@@ -284,11 +293,11 @@ impl Runner<'_> {
     fn look_after(&mut self, health: &str, waited: Duration) {
         for index in self.broken.clone() {
             let server = &self.cluster.servers[index];
-            let (name, is_meta) = (server.name.clone(), server.is_meta);
+            let (name, is_storage) = (server.name.clone(), server.role == dfs_common::Role::Storage);
             let needs_a_disk = health.contains(&format!("{name} has a fault")) || server.is_poisoned();
-            if !is_meta && needs_a_disk {
+            if is_storage && needs_a_disk {
                 self.cluster.replace_disk(index);
-            } else if is_meta && waited > OPERATOR_WAITS {
+            } else if !is_storage && waited > OPERATOR_WAITS {
                 self.cluster.kill(index);
                 self.cluster.start(index);
             } else {

@@ -9,9 +9,11 @@ use std::fmt;
 
 use super::draw::Draw;
 
-/// Numbers of the servers: three metadata servers and three storage nodes.
+/// Numbers of the servers: three of each role.
 pub const META: [usize; 3] = [0, 1, 2];
 pub const STORAGE: [usize; 3] = [3, 4, 5];
+pub const KEYS: [usize; 3] = [6, 7, 8];
+pub const SERVERS: usize = 9;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
@@ -153,25 +155,29 @@ impl Round {
 
 fn fault(draw: &mut Draw, kinds: &[Kind]) -> Fault {
     let kind = draw.pick(kinds);
-    let any = |draw: &mut Draw| draw.below(6) as usize;
+    let any = |draw: &mut Draw| draw.below(SERVERS as u64) as usize;
     let victims = match kind {
-        Kind::KillAll | Kind::PowerAll => (0..6).collect(),
+        Kind::KillAll | Kind::PowerAll => (0..SERVERS).collect(),
         Kind::CutBetween => {
-            let group = if draw.percent(50) { META } else { STORAGE };
+            let group = draw.pick(&[META, STORAGE, KEYS]);
             let first = draw.below(3) as usize;
-            // Sometimes the link between a storage node and a metadata server is cut.
+            // Sometimes the link to a metadata server, or from one to a storage node, is cut.
             let mixed = draw.percent(30);
             let second = (first + draw.between(1, 2) as usize) % 3;
             vec![
                 group[first],
-                if mixed { (group[second] + 3) % 6 } else { group[second] },
+                match (mixed, group) {
+                    (false, _) => group[second],
+                    (true, META) => STORAGE[second],
+                    (true, _) => META[second],
+                },
             ]
         }
         Kind::Power if draw.percent(30) => {
             let first = any(draw);
-            vec![first, (first + draw.between(1, 5) as usize) % 6]
+            vec![first, (first + draw.between(1, 8) as usize) % SERVERS]
         }
-        Kind::ReadError | Kind::Full => vec![draw.pick(&STORAGE)],
+        Kind::ReadError | Kind::Full => vec![draw.pick(&[STORAGE, STORAGE, KEYS].concat())],
         _ => vec![any(draw)],
     };
     Fault {
@@ -192,10 +198,7 @@ fn fault(draw: &mut Draw, kinds: &[Kind]) -> Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = |victim: &usize| match *victim {
-            meta @ 0..3 => format!("meta-{}", meta + 1),
-            storage => format!("storage-{}", storage - 2),
-        };
+        let name = |victim: &usize| format!("{}-{}", ["meta", "storage", "keys"][victim / 3], victim % 3 + 1);
         let names: Vec<_> = self.victims.iter().map(name).collect();
         write!(
             f,
@@ -241,7 +244,7 @@ mod tests {
             let victims: Vec<usize> = round.faults.iter().flat_map(|fault| fault.victims.clone()).collect();
             let distinct: BTreeSet<usize> = victims.iter().copied().collect();
             assert_eq!(distinct.len(), victims.len(), "{round:?}");
-            assert!(victims.iter().all(|victim| *victim < 6), "{round:?}");
+            assert!(victims.iter().all(|victim| *victim < SERVERS), "{round:?}");
         }
     }
 

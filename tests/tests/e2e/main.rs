@@ -16,6 +16,7 @@
 )]
 
 mod acls;
+mod administration;
 mod appends;
 mod attacks;
 mod audit;

@@ -3,14 +3,14 @@
 use dfs_common::wire::namespace::{
     FileKind, NamespaceChange, NamespaceOp, RenameMode, SetAccess, SetAttributes, SetTime,
 };
-use dfs_common::{InodeId, Permissions, ValidName};
+use dfs_common::{InodeId, Permissions, TrashId, ValidName};
 
 use super::refusal::{Refusal, Rule};
 use super::{Checker, SET_ID};
 use crate::acl::is_acl;
 use crate::obstacle::{OpError, OpResult};
-use crate::rows::InodeRow;
-use crate::store::Rows;
+use crate::rows::{InodeRow, TrashRow};
+use crate::store::{self, Rows, keys};
 use crate::transaction::{need_directory, probe};
 
 const STICKY: u32 = 0o1000;
@@ -145,8 +145,23 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
             NamespaceOp::Lock { inode, .. } => self.need_lock(*inode),
             // These only end what the session has.
             NamespaceOp::Unlock { .. } | NamespaceOp::ReturnLocks { .. } => Ok(()),
-            NamespaceOp::Restore { .. } => Err(self.not_permitted(Rule::Restore)),
+            NamespaceOp::Restore { id, parent, .. } => self.may_restore(*id, *parent),
             _ => Err(self.not_permitted(Rule::ForHosts)),
+        }
+    }
+
+    /// Whether the user may see and restore this entry of the trash. Whoever has removed it could
+    /// have moved it anywhere instead.
+    pub(crate) fn has_in_trash(&self, entry: &TrashRow, row: &InodeRow) -> OpResult<bool> {
+        Ok((self.owns(row) || self.actor.is(entry.removed_by_uid)) && self.is_in_scope(entry.directory)?)
+    }
+
+    fn may_restore(&self, id: TrashId, parent: InodeId) -> OpResult<()> {
+        self.may_add(parent)?;
+        let entry: Option<TrashRow> = store::get(self.rows, &keys::trash(id))?;
+        match entry.zip(InodeRow::get(self.rows, id.inode)?) {
+            Some((entry, row)) if !self.has_in_trash(&entry, &row)? => Err(self.not_permitted(Rule::Restore)),
+            _ => Ok(()),
         }
     }
 

@@ -45,7 +45,7 @@ pub(super) enum Rule<'a> {
     SetId,
     #[error("only hosts may set attributes other than user.*")]
     Attributes,
-    #[error("only root on a host may restore from the trash")]
+    #[error("users restore only what they own or have removed")]
     Restore,
     #[error("only root on a host may change the owner of a file")]
     Owner,

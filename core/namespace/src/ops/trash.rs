@@ -14,7 +14,7 @@ use crate::refusal::Refusal;
 use crate::rows::{Body, Counters, InodeRow, OrphanRow, XattrRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::{Transaction, forget_inode, get_inode};
-use crate::volumes;
+use crate::volumes::{self, VolumeRow};
 
 /// Gives a file in the trash a name again. Anything else comes back as a new inode, since kernels
 /// that knew the old one consider it removed. A directory is empty then, and stays in the trash
@@ -26,7 +26,8 @@ pub(crate) fn restore<S: Rows + ?Sized>(
     name: &ValidName,
     rewrapped: Option<&(VolumeId, WrappedKey)>,
 ) -> OpResult<NamespaceChange> {
-    if tx.caller().uid != 0 {
+    // What a user of the cluster may restore is checked with all other changes.
+    if tx.caller().uid != 0 && tx.context.user.is_none() {
         return Err(Refusal::OnlyRootRestores.into());
     }
     let mut directory = tx.directory(parent)?;
@@ -37,11 +38,16 @@ pub(crate) fn restore<S: Rows + ?Sized>(
     }
     let found = InodeRow::get(tx.rows, id.inode)?;
     let mut row = found.ok_or_else(gone)?;
-    if volumes::get(tx.rows, row.volume)?.is_none() {
-        // Its volume is gone.
-        row.volume = directory.volume;
+    // The directory of a volume brings the volume back, unless it would be nested.
+    let returning =
+        volumes::get(tx.rows, row.volume)?.filter(|it| it.root == id.inode && directory.volume == VolumeId::DEFAULT);
+    if returning.is_none() {
+        if volumes::existing(tx.rows, row.volume)?.is_none() {
+            // Its volume is gone.
+            row.volume = directory.volume;
+        }
+        volumes::same(&row, &directory)?;
     }
-    volumes::same(&row, &directory)?;
     let mut inode = id.inode;
     if matches!(row.body, Body::Regular { .. }) {
         // Its length may have to be found first.
@@ -58,6 +64,10 @@ pub(crate) fn restore<S: Rows + ?Sized>(
     } else {
         inode = tx.new_inode()?.0;
         copy_xattrs(tx, id.inode, inode)?;
+    }
+    if let Some(volume) = returning {
+        let volume = VolumeRow { root: inode, ..volume };
+        tx.rows.put(keys::volume(row.volume), store::encode(&volume)?);
     }
     row.nlink = 1;
     if let Body::Directory {

@@ -111,7 +111,7 @@ impl<S: Store> Applier<'_, S> {
             signer,
         };
         match tokens::issue(&mut self.rows, &mut self.counters, self.hasher, &new, now) {
-            Ok(issued) => Ok(Outcome::TokenIssued(Ok(issued))),
+            Ok((token, user)) => Ok(Outcome::TokenIssued(Ok((id, token, user)))),
             Err(OpError::Answer(error)) => {
                 self.counters = before;
                 self.rows.discard();

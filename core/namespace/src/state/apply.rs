@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use dfs_common::wire::meta::Premise;
 use dfs_common::{ErrorCode, RoutingTable};
 
 use super::applier::{Applier, Ask};
 use super::changes::Condition;
 use super::machine::State;
+use super::once;
 use crate::command::{Command, CommandKind, Outcome};
 use crate::obstacle::OpError;
 use crate::rows::Counters;
@@ -77,10 +77,16 @@ impl<S: Store> State<S> {
 
 impl<S: Store> Applier<'_, S> {
     fn apply(&mut self, command: &Command) -> Result<Outcome, StoreError> {
-        let (asker, kind) = match &command.kind {
-            CommandKind::By { asker, command } => (Some(*asker), command.as_ref()),
-            kind => (None, kind),
+        let (asker, once, kind) = match &command.kind {
+            CommandKind::Once { id, asker, command } => (Some(*asker), Some((*id, *asker)), command.as_ref()),
+            CommandKind::By { asker, command } => (Some(*asker), None, command.as_ref()),
+            kind => (None, None, kind),
         };
+        if let Some((id, asker)) = once
+            && let Some(outcome) = once::outcome(&self.rows, id, asker)?
+        {
+            return Ok(outcome);
+        }
         let ask = (command.time, asker);
         self.rows.begin_command();
         let outcome = self.execute(kind, ask)?;
@@ -98,6 +104,9 @@ impl<S: Store> Applier<'_, S> {
         // Only `empty_trash` knows which of its entries existed.
         if !matches!(kind, CommandKind::EmptyTrash(_)) {
             self.audit.record_command(&self.rows, ask, kind, &outcome)?;
+        }
+        if let Some(request) = once {
+            once::remember(&mut self.rows, request, &outcome)?;
         }
         self.rows.keep();
         Ok(outcome)
@@ -134,10 +143,13 @@ impl<S: Store> Applier<'_, S> {
             }
             CommandKind::ChangeVolume { directory, change } => self.change_volume(*directory, *change),
             CommandKind::ChangePrincipals { change, secret } => self.change_principals(change, *secret, time),
-            CommandKind::Change(request) => self.change(request, Condition::PLAIN, time).map(Outcome::from),
+            CommandKind::Change(request) => self.change(request, Condition::Format15, time).map(Outcome::from),
             CommandKind::CheckedChange(request) => self.change(request, Condition::Checked, time).map(Outcome::from),
-            CommandKind::Changes(all) => self.changes(all.iter().map(|request| (request, &Premise::Hold)), time),
-            CommandKind::HeldChanges(all) => self.changes(all.iter().map(|it| (&it.request, &it.premise)), time),
+            CommandKind::Changes(all) => self.changes(all.iter().map(|request| (request, Condition::Format15)), time),
+            CommandKind::HeldChanges(all) => self.changes(
+                all.iter().map(|it| (&it.request, Condition::Premise(&it.premise))),
+                time,
+            ),
             CommandKind::Reserve { session, known, count } => {
                 self.reserve(*session, *known, *count).map(Outcome::Reserved)
             }
@@ -171,11 +183,12 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::Denied { denials, omitted } => self.audit.record_denials(&self.rows, time, denials, *omitted),
             CommandKind::Opened(opens) => self.audit.record_opens(&self.rows, time, opens),
             CommandKind::Checkpoint => self.audit.fix_checkpoint(&mut self.rows, self.cluster),
-            CommandKind::SetAudit(settings) => {
-                self.audit.set(&mut self.rows, *settings)?;
-                Ok(Outcome::Administered(Ok(())))
+            CommandKind::SetAudit(settings) => self.set_audit(*settings),
+            CommandKind::SetAuditDays(days) => self.set_audit_days(*days),
+            CommandKind::MoveKeys { server, place } => self.move_keys(*server, *place),
+            CommandKind::By { .. } | CommandKind::Once { .. } => {
+                Ok(Outcome::Administered(Err(ErrorCode::BadMessage.into())))
             }
-            CommandKind::By { .. } => Ok(Outcome::Administered(Err(ErrorCode::BadMessage.into()))),
         }
     }
 }

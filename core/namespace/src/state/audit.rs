@@ -1,16 +1,47 @@
 //! What the state answers about its audit trail.
 
-use dfs_audit::{Checkpoint, Continuity, Reached, Segment};
-use dfs_common::wire::audit::AuditSettings;
+use dfs_audit::{Checkpoint, Continuity, Reached, Record, Segment};
+use dfs_common::Timestamp;
+use dfs_common::wire::audit::{AUDIT_DAYS, AuditSettings};
 
+use super::applier::Applier;
 use super::machine::State;
 use super::rows::AuditRow;
+use crate::command::Outcome;
 use crate::store::{self, Store, StoreError, keys};
 
 /// Segments in one answer. With the longest records, they fit into a message.
 const SEGMENTS_TOGETHER: usize = 64;
 
+impl<S: Store> Applier<'_, S> {
+    pub(super) fn set_audit(&mut self, settings: AuditSettings) -> Result<Outcome, StoreError> {
+        self.audit.set(&mut self.rows, settings)?;
+        Ok(Outcome::Administered(Ok(())))
+    }
+
+    pub(super) fn set_audit_days(&mut self, days: u32) -> Result<Outcome, StoreError> {
+        self.rows.put(keys::AUDIT_DAYS.to_vec(), store::encode(&days)?);
+        Ok(Outcome::Administered(Ok(())))
+    }
+}
+
 impl<S: Store> State<S> {
+    /// How many days the trail should reach back.
+    pub fn audit_days(&self) -> Result<u32, StoreError> {
+        let _cache = self.cache.read();
+        Ok(store::get(&self.store, &keys::AUDIT_DAYS)?.unwrap_or(AUDIT_DAYS))
+    }
+
+    /// The time of the oldest record, if earlier ones have been removed.
+    pub fn audit_cut_at(&self) -> Result<Option<Timestamp>, StoreError> {
+        let (number, oldest) = self.audit_segments_at(0, 1)?;
+        let Some(oldest) = oldest.first().filter(|_| number > 0) else {
+            return Ok(None);
+        };
+        let first = Segment::read(oldest)?.records().next();
+        Ok(first.map(Record::parse).transpose()?.map(|record| record.time))
+    }
+
     /// Segments of the audit trail from this number on, as many as fit into an answer, and the
     /// number of the first one. They begin with a later one if that is the oldest. `None`: only the
     /// open one.

@@ -37,10 +37,8 @@ pub(super) enum Condition<'a> {
     Premise(&'a Premise),
     /// Its caller is checked against the inodes as they are now.
     Checked,
-}
-
-impl Condition<'_> {
-    pub(super) const PLAIN: Self = Self::Premise(&Premise::Hold);
+    /// It comes from a log up to format 15, and keeps the rules of that time.
+    Format15,
 }
 
 /// The result of a change.
@@ -63,18 +61,21 @@ impl<S: Store> Applier<'_, S> {
     /// that were already answered get the same answers.
     pub(super) fn changes<'r>(
         &mut self,
-        requests: impl Iterator<Item = (&'r ChangeRequest, &'r Premise)>,
+        requests: impl Iterator<Item = (&'r ChangeRequest, Condition<'r>)>,
         time: Timestamp,
     ) -> Result<Outcome, StoreError> {
         let mut answers: Vec<Answer> = Vec::new();
-        for (request, premise) in requests {
+        for (request, condition) in requests {
             if self.rows.must_pause() {
                 return Ok(Outcome::Paused);
             }
             // A program may have removed a file only because it had made the copy that was refused.
             let is_unsafe = request.op.removes_names() && answers.iter().any(Result::is_err);
-            let premise = if is_unsafe { &Premise::Hold } else { premise };
-            match self.change(request, Condition::Premise(premise), time)? {
+            let condition = match condition {
+                Condition::Premise(_) if is_unsafe => Condition::Premise(&Premise::Hold),
+                other => other,
+            };
+            match self.change(request, condition, time)? {
                 Done::Answered(answer) => answers.push(answer),
                 Done::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),
             }
@@ -133,7 +134,7 @@ impl<S: Store> Applier<'_, S> {
     fn may_be_late(&self, request: &ChangeRequest, condition: Condition<'_>) -> Result<bool, StoreError> {
         match condition {
             Condition::Premise(premise) => conditions::is_true(&self.rows, self.hasher, request, premise),
-            Condition::Checked => Ok(false),
+            Condition::Checked | Condition::Format15 => Ok(false),
         }
     }
 
@@ -192,6 +193,7 @@ impl<S: Store> Applier<'_, S> {
             time: request.shown.map_or(time, |shown| shown.time.near(time, CLOCK_TRUST)),
             hold: request.hold,
             is_late,
+            keeps_paths: !matches!(condition, Condition::Format15),
             inode: request.shown.and_then(|shown| shown.inode),
             // A user's machine is not trusted to say who the user is.
             caller: actor
@@ -204,7 +206,7 @@ impl<S: Store> Applier<'_, S> {
         };
         let checked = match condition {
             Condition::Checked => conditions::check_caller(&self.rows, self.hasher, context, &request.op),
-            Condition::Premise(_) => Ok(context),
+            Condition::Premise(_) | Condition::Format15 => Ok(context),
         };
         let done = checked
             .and_then(|context| change::change(&mut self.rows, &mut self.counters, self.hasher, context, &request.op));

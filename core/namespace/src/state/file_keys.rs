@@ -11,6 +11,7 @@ use dfs_common::wire::keys::{Announcement, FILE_KEYS_MAX, KeyOfFile, KeyReplacem
 use dfs_common::{InodeId, KekVersion, KeyRevision, VolumeId};
 
 use super::applier::Applier;
+use super::key_servers::kek_range;
 use super::machine::State;
 use crate::command::{KeyCommand, Outcome};
 use crate::refusal::Refusal;
@@ -27,6 +28,14 @@ impl<S: Store> Applier<'_, S> {
         match command {
             KeyCommand::Record(_) => {}
             KeyCommand::SetTokenKey(key) => self.rows.put(keys::TOKEN_KEY.to_vec(), store::encode(key)?),
+            KeyCommand::Committed(mark) => self.rows.put(keys::KEY_LOG.to_vec(), store::encode(mark)?),
+            KeyCommand::Issued { volume, version } => {
+                let known = kek_range(&self.rows, *volume)?;
+                let floor = known.floor.max(KekVersion::FILES_KEY);
+                self.rows.put(keys::kek_floor(*volume), store::encode(&floor)?);
+                self.rows
+                    .put(keys::kek_highest(*volume), store::encode(&known.highest.max(*version))?);
+            }
             KeyCommand::Announce => {
                 let next = revision(&self.rows)?.next();
                 self.rows.put(keys::KEY_REVISION.to_vec(), store::encode(&next)?);

@@ -33,6 +33,15 @@ impl HealthRow {
         !found.iter().eq(self.present.keys())
     }
 
+    /// The findings as they were raised.
+    pub fn present(&self) -> impl Iterator<Item = Problem> {
+        self.present.iter().map(|((code, subject), detail)| Problem {
+            code: *code,
+            subject: subject.clone(),
+            detail: detail.clone(),
+        })
+    }
+
     #[must_use]
     pub fn muted(&self, now: Timestamp) -> Vec<Muted> {
         let left = |until: Timestamp| until.nanos.saturating_sub(now.nanos).max(0).cast_unsigned();

@@ -52,10 +52,10 @@ impl<S: Store> State<S> {
             .collect()
     }
 
-    /// The inode at a path from the root, and the session that holds it.
-    pub fn locate(&self, path: &[ValidName]) -> Result<Option<(InodeId, Option<SessionId>)>, StoreError> {
+    /// The inode at a path from `top`, and the session that holds it.
+    pub fn locate(&self, top: InodeId, path: &[ValidName]) -> Result<Option<(InodeId, Option<SessionId>)>, StoreError> {
         let _cache = self.cache.read();
-        let mut inode = InodeId::ROOT;
+        let mut inode = top;
         for name in path {
             let (found, _) = probe(&self.store, self.hasher.as_ref(), inode, name)?;
             let Some(found) = found else {

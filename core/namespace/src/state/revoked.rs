@@ -36,7 +36,7 @@ impl<S: Store> Applier<'_, S> {
         self.rows.put(keys::REVOKED.to_vec(), store::encode(&revoked)?);
         // That is how servers notice the change.
         raise_epoch(&mut self.counters);
-        Ok(Outcome::Administered(Ok(())))
+        Ok(Outcome::Revoked(self.counters.next_session))
     }
 }
 

@@ -78,6 +78,7 @@ impl<S: Store> State<S> {
                 live,
                 access,
                 revoked,
+                key_servers: super::key_servers::moved(&self.store)?,
             },
         ))
     }

@@ -12,7 +12,7 @@ use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
 use crate::rows::InodeRow;
 use crate::store::{self, Rows, Store, StoreError, keys};
-use crate::volumes::{get, quota, recorded, usage};
+use crate::volumes::{existing, get, quota, recorded, usage};
 
 /// Size and free space for an inode: those of its volume if that has a limit, or else the
 /// cluster's.
@@ -51,7 +51,7 @@ impl<S: Store> State<S> {
         for id in (VolumeId::FIRST.0..next.0).map(VolumeId) {
             let (found, usage) = {
                 let _cache = self.cache.read();
-                (get(&self.store, id)?, usage(&self.store, id)?)
+                (existing(&self.store, id)?, usage(&self.store, id)?)
             };
             if let Some(row) = found {
                 volumes.push(VolumeInfo {
@@ -87,9 +87,14 @@ impl<S: Store> State<S> {
     pub fn notices(&self) -> Result<Notices, StoreError> {
         let _cache = self.cache.read();
         let mut revoked = super::revoked::read(&self.store)?;
-        revoked.retain(|name, _| name.role == Role::Storage);
+        revoked.retain(|name, _| matches!(name.role, Role::Storage | Role::Keys));
         let recorded = recorded(&self.store)?;
-        Ok(Notices { recorded, revoked })
+        let key_servers = super::key_servers::moved(&self.store)?;
+        Ok(Notices {
+            recorded,
+            revoked,
+            key_servers,
+        })
     }
 
     /// `None`: there is no such inode.

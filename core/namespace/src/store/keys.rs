@@ -16,7 +16,15 @@
 //! | `m` 0x0a | the roles and gids that are disabled |
 //! | `m` 0x0b | the volumes whose opens are recorded |
 //! | `m` 0x0c | the public key with which the key service signs tokens |
+//! | `m` 0x0d | the number of requests that were carried out once |
+//! | `m` 0x0e | the addresses of key servers that have moved |
+//! | `m` 0x0f | how far the log of the key servers is committed |
 //! | `m` 0x10 | present findings and muted codes |
+//! | `m` 0x11 | the days that the audit trail should reach back |
+//! | `O` id(16) | who has sent this request, and its outcome |
+//! | `N` place(8) | the id of one of the last requests |
+//! | `T` directory(8) | how long its entries stay in the trash, and where it was if it is there too |
+//! | `Y` volume(8) | the highest version of its KEK that may wrap a key |
 //! | `f` number(8) | an event: a finding was raised or cleared |
 //! | `i` inode(8) | the inode |
 //! | `b` origin(8) number(8) | the inode that points to this data id, unless it is numbered alike |
@@ -47,6 +55,7 @@
 //! No key contains a name or data, since keys are on the disk in plaintext.
 
 use dfs_common::conflict::ConflictId;
+use dfs_common::wire::meta::UpdateId;
 use dfs_common::{
     Account, DataId, InodeId, Owner, SequenceNumber, SessionId, Timestamp, TokenId, TrashId, UserId, VolumeId,
 };
@@ -65,7 +74,11 @@ pub const SUSPENDED: [u8; 2] = [b'm', 0x0a];
 pub const RECORDED: [u8; 2] = [b'm', 0x0b];
 pub const TOKEN_KEY: [u8; 2] = [b'm', 0x0c];
 
+pub const REQUESTS: [u8; 2] = [b'm', 0x0d];
+pub const KEY_SERVERS: [u8; 2] = [b'm', 0x0e];
+pub const KEY_LOG: [u8; 2] = [b'm', 0x0f];
 pub const HEALTH: [u8; 2] = [b'm', 0x10];
+pub const AUDIT_DAYS: [u8; 2] = [b'm', 0x11];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
@@ -117,6 +130,22 @@ pub fn inode(inode: InodeId) -> Vec<u8> {
 
 pub fn kek_floor(volume: VolumeId) -> Vec<u8> {
     key(b'y', volume.0.into())
+}
+
+pub fn kek_highest(volume: VolumeId) -> Vec<u8> {
+    key(b'Y', volume.0.into())
+}
+
+pub fn outcome(id: UpdateId) -> Vec<u8> {
+    [&[b'O'][..], &id.0].concat()
+}
+
+pub fn request(place: u64) -> Vec<u8> {
+    key(b'N', place)
+}
+
+pub fn trash_parent(directory: InodeId) -> Vec<u8> {
+    key(b'T', directory.0)
 }
 
 pub fn data_owner(data: DataId) -> Vec<u8> {

@@ -59,6 +59,11 @@ fn cluster(storage: u32, machine: impl Fn(u32) -> u8) -> ClusterStatus {
         key_servers: Vec::new(),
         lacks_key_service: false,
         expiring: Vec::new(),
+        key_addresses: [].into(),
+        unheard: Vec::new(),
+        locked_out: [].into(),
+        unconfirmed: Vec::new(),
+        short_trail: None,
     }
 }
 

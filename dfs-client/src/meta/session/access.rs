@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::observe::MountReport;
 use dfs_common::{Capability, InodeId, MappedHost, Result, VolumeId};
@@ -54,7 +54,7 @@ impl Session {
     /// `data::draw`.
     pub(crate) async fn allow(&self, request: AllowanceRequest, deadline: Instant) -> Result<u64> {
         let what = || format!("room in volume {}", request.volume);
-        let request = MetaRequest::Allow(request);
+        let request = Update::Allow(request).once();
         match self.ask_leader(&request, deadline, Duration::ZERO, &what).await? {
             MetaResponse::Allowed(bytes) => Ok(bytes),
             _ => Err(unexpected("a request for room in a volume")),

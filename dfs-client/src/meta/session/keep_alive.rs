@@ -136,7 +136,7 @@ impl Session {
                 self.heard.send_modify(|count| *count += 1);
                 self.file_clock.learn((asked, wall_clock()), answer.time);
                 self.keys.hear(life.id, answer.keys);
-                self.leader.network.refuse(&answer.notices.revoked);
+                self.leader.network.hear(&answer.notices);
                 *life.recorded.lock() = answer.notices.recorded;
                 if let Some(table) = answer.routing {
                     self.routing.learn(table);

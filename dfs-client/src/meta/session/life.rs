@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaResponse, Update};
 use dfs_common::{InodeId, MappedHost, Result, SessionId, VolumeId};
 use dfs_net::wall_clock;
 use parking_lot::Mutex;
@@ -48,10 +48,11 @@ pub(super) async fn open_session(
     let sent_ms = leader.lease_now_ms();
     let asked = wall_clock();
     let label = own.label.clone();
-    let request = match own.token.clone() {
-        Some(token) => MetaRequest::OpenWithToken { label, token },
-        None => MetaRequest::OpenSession { label },
-    };
+    let request = Update::OpenSession {
+        label,
+        token: own.token.clone(),
+    }
+    .once();
     let what = || "opening a session".to_owned();
     match leader.ask(&request, deadline, Duration::from_secs(1), &what).await? {
         MetaResponse::SessionOpened {
@@ -62,7 +63,7 @@ pub(super) async fn open_session(
             host,
             notices,
         } => {
-            leader.network.refuse(&notices.revoked);
+            leader.network.hear(&notices);
             file_clock.learn((asked, wall_clock()), time);
             Ok(Arc::new(Life {
                 id: session,

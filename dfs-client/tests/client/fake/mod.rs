@@ -516,7 +516,10 @@ impl World {
             ))
         };
         match request {
-            MetaRequest::OpenSession { .. } => {
+            MetaRequest::Update(dfs_common::wire::meta::Once {
+                what: dfs_common::wire::meta::Update::OpenSession { .. },
+                ..
+            }) => {
                 let session = SessionId(self.next_session);
                 self.next_session += 1;
                 self.sessions.insert(session);
@@ -592,12 +595,16 @@ impl World {
                 let end = conflicts.len() == found.len();
                 MetaResponse::Conflicts { conflicts, end }
             }
-            MetaRequest::ResolveConflict {
-                inode,
-                conflict,
-                how,
-                by,
-            } => self.record_resolution(inode, conflict, how, by),
+            MetaRequest::Update(dfs_common::wire::meta::Once {
+                what:
+                    dfs_common::wire::meta::Update::ResolveConflict {
+                        inode,
+                        conflict,
+                        how,
+                        by,
+                    },
+                ..
+            }) => self.record_resolution(inode, conflict, how, by),
             // As a server answers that is older than these requests.
             MetaRequest::Recalls(_) | MetaRequest::Leased(_) | MetaRequest::WriteLease(_) => {
                 MetaResponse::Failed(ErrorCode::BadMessage.into())

@@ -135,7 +135,10 @@ impl Default for Wants {
 impl Cluster {
     pub async fn meta(self: &Arc<Self>, request: MetaRequest) -> Result<MetaResponse> {
         match request {
-            MetaRequest::OpenSession { label } => match self.submit(CommandKind::OpenSession { label }) {
+            MetaRequest::Update(dfs_common::wire::meta::Once {
+                what: dfs_common::wire::meta::Update::OpenSession { label, .. },
+                ..
+            }) => match self.submit(CommandKind::OpenSession { label }) {
                 Outcome::SessionOpened(session) => {
                     self.inner().sessions.opened(session);
                     self.poke();

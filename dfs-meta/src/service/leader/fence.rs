@@ -123,6 +123,7 @@ mod tests {
             live: live.iter().copied().map(SessionId).collect(),
             access: None,
             revoked: std::collections::BTreeMap::new(),
+            key_servers: [].into(),
         }
     }
 

@@ -29,6 +29,7 @@ use super::clock::Moment;
 #[derive(Debug)]
 pub(super) struct Leader {
     pub(super) term: u64,
+    pub(super) began: Moment,
     pub(super) leases: Leases,
     pub(super) moves: Moves,
     pub(super) sessions: Sessions,
@@ -42,6 +43,10 @@ pub(super) struct SoftStatus {
     pub(super) storage: BTreeMap<StorageId, StorageStatus>,
     pub(super) resyncs: Vec<ResyncProgress>,
     pub(super) sessions: u64,
+    /// For how long this server has led.
+    pub(super) led_ms: u64,
+    /// Storage nodes that count as alive and have not reported to this leader.
+    pub(super) unheard: Vec<StorageId>,
     /// Clients whose clocks are wrong, with the nanoseconds by which each is ahead.
     pub(super) wrong_clocks: BTreeMap<SessionId, i64>,
     pub(super) configured: Configured,
@@ -89,6 +94,8 @@ impl Leader {
                 .collect(),
             resyncs: Vec::new(),
             sessions: self.sessions.len() as u64,
+            led_ms: now.since(self.began),
+            unheard: Vec::new(),
             wrong_clocks: self.sessions.wrong_clocks(),
             configured: Configured {
                 nodes: BTreeMap::new(),
@@ -123,6 +130,8 @@ impl Leader {
             };
             status.resyncs.extend(report.resyncs.iter().filter(current).cloned());
         }
+        let alive = routing.nodes.values().filter(|info| info.alive).map(|info| info.id);
+        status.unheard = alive.filter(|id| !status.configured.nodes.contains_key(id)).collect();
         status
     }
 }

@@ -25,7 +25,17 @@ impl World {
             panic!("no user");
         };
         let peer = NodeName::from(id.unwrap());
-        match self.call(peer, MetaRequest::OpenSession { label: "user".into() }).await {
+        match self
+            .call(
+                peer,
+                dfs_common::wire::meta::Update::OpenSession {
+                    label: "user".into(),
+                    token: None,
+                }
+                .once(),
+            )
+            .await
+        {
             MetaResponse::SessionOpened { session, .. } => (peer, session),
             other => panic!("{other:?}"),
         }

@@ -135,7 +135,11 @@ async fn a_leader_without_quorum_grants_nothing_and_a_deposed_one_redirects() {
     };
     assert_eq!(poll.await.unwrap(), elsewhere);
     assert_eq!(world.call(CLIENT, MetaRequest::Status).await, elsewhere);
-    let open = MetaRequest::OpenSession { label: String::new() };
+    let open = dfs_common::wire::meta::Update::OpenSession {
+        label: String::new(),
+        token: None,
+    }
+    .once();
     assert_eq!(world.call(CLIENT, open).await, elsewhere);
     let wrong = world.call(StorageId(1).into(), MetaRequest::Status).await;
     assert_eq!(wrong, elsewhere, "the leader refuses it, and records that");

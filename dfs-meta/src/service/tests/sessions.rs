@@ -43,6 +43,7 @@ async fn heartbeats_bring_the_list_of_sessions_until_it_is_known() {
         live: live.iter().copied().collect(),
         access: None,
         revoked: std::collections::BTreeMap::new(),
+        key_servers: [].into(),
     };
     let both = Some(list(&[first, second]));
     assert_eq!(world.beat(1, 1).await.sessions, both);
@@ -100,7 +101,14 @@ async fn an_eviction_waits_for_storage_nodes_to_know_of_it() {
     world.beat_all().await;
     *world.deaf.lock() = true;
     let admin = NodeName::new(Role::Admin, 1);
-    let evict = |time| dispatch::answer(&world.shared, admin, MetaRequest::EvictSession(session), time);
+    let evict = |time| {
+        dispatch::answer(
+            &world.shared,
+            admin,
+            dfs_common::wire::meta::Update::EvictSession(session).once(),
+            time,
+        )
+    };
     let waited = evict(Duration::from_millis(500)).await;
     assert!(
         matches!(&waited, MetaResponse::Failed(error) if error.detail.contains("has ended")),

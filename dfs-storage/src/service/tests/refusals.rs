@@ -83,6 +83,7 @@ async fn an_evicted_session_is_refused() {
         live: [SessionId(2)].into(),
         access: None,
         revoked: std::collections::BTreeMap::new(),
+        key_servers: [].into(),
     };
     *cluster.meta.sessions.lock() = list.clone();
     // Wait until every node has reported that it knows the list.

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_common::wire::keys::{KeyClaim, KeyRequest, KeyServerRequest, Master};
+use dfs_common::wire::keys::{KeyClaim, KeyRequest, KeyServerRequest, KeyUpdate, Master};
 use dfs_common::wire::meta::MetaRequest;
 use dfs_common::{ErrorCode, InodeId, VolumeId};
 use dfs_crypto::{MasterKey, Recipient};
@@ -24,11 +24,20 @@ fn verbs_of_others() -> Vec<KeyRequest> {
     let (kind, body) = (0, Vec::new());
     vec![
         KeyRequest::Status,
-        KeyRequest::Rotate(VolumeId::DEFAULT),
-        KeyRequest::Shred(InodeId(2)),
-        KeyRequest::ShredVolume(VolumeId::DEFAULT),
-        KeyRequest::SetCustodians(to),
+        KeyUpdate::Rotate(VolumeId::DEFAULT).once(),
+        KeyUpdate::Shred(InodeId(2)).once(),
+        KeyUpdate::ShredVolume(VolumeId::DEFAULT).once(),
+        KeyUpdate::SetCustodians(to).once(),
         KeyRequest::Store { master, key },
+        KeyRequest::Backup {
+            id: dfs_common::wire::meta::UpdateId::fresh(),
+            lock: dfs_common::wire::backup::BackupLock {
+                to,
+                salt: None,
+                root: None,
+            },
+            offset: 0,
+        },
         KeyRequest::Lend { id, to },
         KeyRequest::Consensus { kind, body },
     ]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::config::ClusterConfig;
 use dfs_common::wire::keys::{KeyClaim, KeyRequest, KeyResponse, KeyUse};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
 use dfs_common::{InodeId, Result, Role, SessionId};
 use dfs_crypto::{Credentials, Keks, Recipient};
@@ -50,7 +50,9 @@ impl Member {
     /// A rotation waits for the sessions of hosts, so this one is closed at once.
     pub(super) fn in_session<T>(&self, work: impl FnOnce(SessionId) -> T) -> T {
         let label = "test".to_owned();
-        let Ok(MetaResponse::SessionOpened { session, .. }) = self.meta(&MetaRequest::OpenSession { label }) else {
+        let Ok(MetaResponse::SessionOpened { session, .. }) =
+            self.meta(&Update::OpenSession { label, token: None }.once())
+        else {
             panic!("no session");
         };
         let outcome = work(session);

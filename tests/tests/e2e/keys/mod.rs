@@ -3,6 +3,7 @@
 mod faults;
 mod hostile;
 mod member;
+mod once;
 mod retiring;
 mod thief;
 mod wrappers;

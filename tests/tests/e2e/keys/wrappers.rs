@@ -73,9 +73,9 @@ impl Hsms {
         let [id] = ids[..] else { panic!("{objects}") };
         let (id, wrapped) = (id.trim().replace(':', ""), &file["wrapped"][1]);
         let unwrap = format!(
-            "set -e; echo {wrapped} | base64 -d > wrapped; {tool} --unwrap --mechanism AES-KEY-WRAP --id {id} \
-             --input-file wrapped --key-type AES: --extractable --application-id 77; \
-             {tool} --read-object --type secrkey --id 77 --output-file master"
+            "set -e; echo {wrapped} | base64 -d > wrapped; tail -c 32 wrapped > sealed; \
+             {tool} --decrypt --mechanism AES-CBC --id {id} --input-file sealed --output-file master \
+             --iv $(od -An -tx1 -j1 -N16 wrapped | tr -d ' ')"
         );
         self.run(name, &unwrap);
         let key = MasterKey::from_slice(&fs::read(self.0.join("master")).unwrap()).unwrap();
@@ -157,6 +157,43 @@ fn any_of_three_hsms_opens_the_files_and_two_custodians_replace_all() {
     assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
 }
 
+/// Answers every request as a standby does that does not forward it.
+fn standby_for(active: std::net::SocketAddr) -> std::net::SocketAddr {
+    use std::io::{Read, Write};
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let mut head = [0; 4_096];
+            let length = stream.read(&mut head).unwrap_or(0);
+            let head = String::from_utf8_lossy(&head[..length]);
+            let path = head.split(' ').nth(1).unwrap_or_default();
+            let _ = write!(
+                stream,
+                "HTTP/1.1 307 Temporary Redirect\r\nLocation: http://{active}{path}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+            );
+            let _ = stream.read_to_end(&mut Vec::new());
+        }
+    });
+    address
+}
+
+#[test]
+fn openbao_is_not_reached_in_plain_text_over_a_network() {
+    let home = tempfile::tempdir().unwrap();
+    let line = "dfs init c --meta 1=127.0.0.1:9 --keys 1=127.0.0.1:8; cd c/nodes/keys-1
+    printf '[node.wrapper]\\nkind = \"openbao\"\\nurl = \"http://192.0.2.1/v1/t\"\\ntoken_file = \"t\"' >> node.toml
+    timeout 20 dfs keys --config node.toml --listen 127.0.0.1:0";
+    let refused = run_in(
+        home.path(),
+        &format!("PATH={}; {line}", dfs_tests::process::path_with_dfs(home.path())),
+    );
+    assert!(
+        refused.code == Some(1) && refused.stderr.contains("does not use https"),
+        "{refused:?}"
+    );
+}
+
 #[test]
 #[ignore = "long: cargo xtask long access"]
 fn openbao_wraps_the_master_key() {
@@ -181,9 +218,18 @@ fn openbao_wraps_the_master_key() {
             cluster.start(name);
         }
     };
-    for name in SERVERS {
+    // This token lasts 30 s, unless it is renewed.
+    fs::write(
+        local.join("policy"),
+        r#"path "transit/*" { capabilities = ["create", "read", "update", "delete", "list"] }"#,
+    )
+    .unwrap();
+    shell(&format!("{bao} policy write dfs {}/policy", local.display()));
+    let standby = standby_for(address);
+    for (name, address) in SERVERS.into_iter().zip([address, address, standby]) {
+        let token = shell(&format!("{bao} token create -policy=dfs -period=30s -field=token"));
         let wrapper = format!("kind = 'openbao'\nurl = 'http://{address}/v1/transit'\ntoken_file = 'secret'\n");
-        configure(&cluster, name, &wrapper, "root");
+        configure(&cluster, name, &wrapper, &token);
     }
     restart_all();
     serves(&cluster, 0);
@@ -198,9 +244,27 @@ fn openbao_wraps_the_master_key() {
         "the old ones are destroyed: {keys}"
     );
 
-    drop(server);
+    let each_key = |command: &str| {
+        shell(&format!(
+            "for key in $({bao} list transit/keys | grep dfs-); do {bao} {command}; done"
+        ))
+    };
+    each_key("write -f transit/keys/$key/rotate");
+    std::thread::sleep(std::time::Duration::from_mins(5));
+    each_key("write transit/keys/$key/config min_decryption_version=2");
     restart_all();
-    let names_it = |server: &serde_json::Value| server["problem"].to_string().contains(&address.to_string());
+    serves(&cluster, 0);
+    assert_eq!(read_anew(&cluster, "file").unwrap(), "content");
+
+    // Its end is noticed without a restart.
+    drop(server);
+    health_says(&cluster, "keys-1 cannot use its wrapper");
+    restart_all();
+    let names_it = |server: &serde_json::Value| {
+        [address, standby]
+            .iter()
+            .any(|at| server["problem"].to_string().contains(&at.to_string()))
+    };
     status_when(&cluster, |status| {
         servers(status).filter(|it| names_it(it)).count() == 3
     });

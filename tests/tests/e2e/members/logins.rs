@@ -76,15 +76,35 @@ fn a_passphrase_gives_a_mount_and_guessing_is_limited_and_audited() {
     refused(&dfs(["login", "--home", text(&home)]), "no identity provider");
 }
 
-/// Its pages for development accept any name with any password.
+/// Its pages for development accept any name with any password. It wants a secret and PKCE, and its
+/// token endpoint goes through every passing fault once for each log-in.
 const PROVIDER: &str = "
 import Provider from 'oidc-provider';
+import { createHash } from 'node:crypto';
 const port = process.argv[2];
-new Provider(`http://127.0.0.1:${port}`, {
-  clients: [{ client_id: 'dfs', token_endpoint_auth_method: 'none', response_types: [], redirect_uris: [],
+const provider = new Provider(`http://127.0.0.1:${port}`, {
+  clients: [{ client_id: 'dfs', client_secret: 'a secret+/', response_types: [], redirect_uris: [],
               grant_types: ['urn:ietf:params:oauth:grant-type:device_code'] }],
   features: { deviceFlow: { enabled: true } },
-}).listen(port, '127.0.0.1');
+});
+let [begun, polls, challenge, slowed] = [0, 0, '', 0];
+const refuse = (ctx, status, error) => { ctx.status = status; ctx.body = { error }; };
+provider.use(async (ctx, next) => {
+  if (ctx.path == '/device/auth') {
+    if (++begun == 1) return refuse(ctx, 503, 'away');
+    await next();
+    [polls, challenge] = [0, ctx.oidc.body.code_challenge];
+  } else if (ctx.path == '/token') {
+    if (++polls == 1) return refuse(ctx, 503, 'away');
+    if (polls == 2) { slowed = Date.now(); return refuse(ctx, 400, 'slow_down'); }
+    if (Date.now() - slowed < 9000) return refuse(ctx, 400, 'slow_down_was_ignored');
+    await next();
+    const shown = createHash('sha256').update(ctx.oidc.body.code_verifier).digest('base64url');
+    if (shown != challenge) return refuse(ctx, 400, 'wrong_verifier');
+    await new Promise(done => setTimeout(done, 17000));
+  } else await next();
+});
+provider.listen(port, '127.0.0.1');
 ";
 
 /// Submits each form of the provider, as a person in a browser would.
@@ -118,6 +138,21 @@ fn a_real_provider_vouches_for_a_user() {
         .expect_ok("user subject");
 
     let home = local.join("home");
+    // That text is the provider's `error_description`.
+    refused(
+        &dfs(["login", &address, "--home", text(&home)]),
+        "client authentication failed",
+    );
+    fs::write(local.join("secret"), "a secret+/\r\n").unwrap();
+    let _ = cluster
+        .admin(&[
+            "user",
+            "provider",
+            &issuer,
+            "--client-secret",
+            text(&local.join("secret")),
+        ])
+        .expect_ok("user provider");
     let log_in = |subject: &str| {
         let mut login = Command::new(dfs_binary());
         login.args(["login", &address, "--home", text(&home)]);

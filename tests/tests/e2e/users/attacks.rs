@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::hold::HoldRequest;
 use dfs_common::wire::lease::{LeaseRun, WriteLeaseRequest};
-use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, NodeAction};
+use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, NodeAction, Update};
 use dfs_common::wire::namespace::{
     Caller, NamespaceOp, NamespaceRead, RenameMode, SetAccess, SetAttributes, WriteCommit, XattrMode,
 };
@@ -250,7 +250,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
             },
         ),
         ("end a host's session", MetaRequest::CloseSession { session: host }),
-        ("evict it", MetaRequest::EvictSession(host)),
+        ("evict it", Update::EvictSession(host).once()),
         ("end its holds", MetaRequest::Release(hold)),
         (
             "reserve numbers",
@@ -269,9 +269,23 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
             }),
         ),
         ("list sessions", MetaRequest::Sessions),
-        ("list leases", MetaRequest::Leases(vec![name("home")])),
-        ("see the trash", MetaRequest::Trash { after: None, limit }),
-        ("empty the trash", MetaRequest::EmptyTrash(Vec::new())),
+        (
+            "list leases",
+            MetaRequest::Leases {
+                top: InodeId::ROOT,
+                path: vec![name("home")],
+            },
+        ),
+        (
+            "see the trash as a host",
+            MetaRequest::Trash {
+                session: host,
+                top: InodeId::ROOT,
+                after: None,
+                limit,
+            },
+        ),
+        ("empty the trash", Update::EmptyTrash(Vec::new()).once()),
         (
             "see conflicts",
             MetaRequest::Conflicts {
@@ -284,20 +298,21 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         ("list users", MetaRequest::Principals),
         (
             "add an admin",
-            MetaRequest::ChangePrincipals(PrincipalChange::Add(user.clone(), PrincipalKind::Person)),
+            Update::ChangePrincipals(PrincipalChange::Add(user.clone(), PrincipalKind::Person)).once(),
         ),
         (
             "become an admin",
-            MetaRequest::ChangePrincipals(PrincipalChange::Set(id, user, PrincipalKind::Person)),
+            Update::ChangePrincipals(PrincipalChange::Set(id, user, PrincipalKind::Person)).once(),
         ),
         (
             "drain a node",
-            MetaRequest::Administer {
+            Update::Administer {
                 node: StorageId(1),
                 action: NodeAction::Drain,
-            },
+            }
+            .once(),
         ),
-        ("lower the floor of writes", MetaRequest::SetWriteFloor(Level::One)),
+        ("lower the floor of writes", Update::SetWriteFloor(Level::One).once()),
         (
             "vote",
             MetaRequest::Consensus {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::wire::Lane;
-use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::{Caller, NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
@@ -62,7 +62,7 @@ impl Hostile {
             sequence: 0,
         };
         let label = "hostile".to_owned();
-        match hostile.meta(&MetaRequest::OpenSession { label }) {
+        match hostile.meta(&Update::OpenSession { label, token: None }.once()) {
             Ok(MetaResponse::SessionOpened { session, .. }) => hostile.session = session,
             other => panic!("{other:?}"),
         }

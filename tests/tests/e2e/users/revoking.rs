@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{ErrorCode, InodeId, NodeName, Role, SessionId, UserId};
 use dfs_crypto::CertificateAuthority;
@@ -39,7 +39,15 @@ fn a_disabled_user_is_refused_everywhere_within_a_second() {
         let after = it.read_blocks(epoch, capability.data, it.session).unwrap_err();
         longest = longest.max(begun.elapsed());
         assert!(is_refusal(after) || after == ErrorCode::SessionExpired, "{after:?}");
-        let again = it.meta(&MetaRequest::OpenSession { label: String::new() }).unwrap_err();
+        let again = it
+            .meta(
+                &Update::OpenSession {
+                    label: String::new(),
+                    token: None,
+                }
+                .once(),
+            )
+            .unwrap_err();
         assert_eq!(again, ErrorCode::Unauthorized);
         let _ = cluster.admin(&["user", "enable", "alice"]).expect_ok("user enable");
     }
@@ -91,7 +99,13 @@ fn tokens_sessions_and_certificates_are_revoked_within_a_second() {
         let token = dfs(issue).expect_ok("token issue").stdout.trim().to_owned();
         let id = dfs_crypto::token::inspect(&token).unwrap().jti;
         let (mut it, label) = (Hostile::new(&cluster, &credentials), String::new());
-        match it.meta(&MetaRequest::OpenWithToken { label, token }) {
+        match it.meta(
+            &Update::OpenSession {
+                label,
+                token: Some(token),
+            }
+            .once(),
+        ) {
             Ok(MetaResponse::SessionOpened { session, .. }) => it.session = session,
             other => panic!("{other:?}"),
         }

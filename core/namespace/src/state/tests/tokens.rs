@@ -72,7 +72,7 @@ impl Fixture {
             request,
             signer,
         }) {
-            Outcome::TokenIssued(issued) => issued.map(|(token, _)| (id, token)).map_err(|error| error.code),
+            Outcome::TokenIssued(issued) => issued.map(|(id, token, _)| (id, token)).map_err(|error| error.code),
             other => panic!("{other:?}"),
         }
     }

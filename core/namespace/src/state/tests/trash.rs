@@ -34,12 +34,18 @@ impl Bench {
     }
 
     fn trash(&self) -> Vec<TrashEntry> {
-        let (all, next) = self.state.trash(None, 100).unwrap();
+        let (all, next) = self
+            .state
+            .trash((dfs_common::SessionId::SYSTEM, TOP), None, 100)
+            .unwrap();
         assert_eq!(next, None);
         // In pages it is the same.
         let (mut paged, mut after) = (Vec::new(), None);
         loop {
-            let (page, next) = self.state.trash(after, 1).unwrap();
+            let (page, next) = self
+                .state
+                .trash((dfs_common::SessionId::SYSTEM, TOP), after, 1)
+                .unwrap();
             paged.extend(page);
             after = next;
             if after.is_none() {
@@ -206,4 +212,26 @@ fn the_audit_trail_has_one_record_for_each_entry_that_left_the_trash() {
     bench.empty(entries);
     let records = records(&bench);
     assert_eq!(records.iter().filter(|it| it.contains("empty-trash")).count(), FILES);
+}
+
+#[test]
+fn a_directory_without_a_trash_above_it_stays_as_long_as_its_entries() {
+    let mut bench = Bench::new();
+    let [inode, other] = ["d", "other"].map(|name| bench.mkdir(TOP, name).unwrap().inode);
+    let change = PolicyChange {
+        trash: Some(KEPT),
+        ..PolicyChange::default()
+    };
+    bench.change(NamespaceOp::SetPolicy { inode, change }).unwrap();
+    bench.create(inode, "f").unwrap();
+    bench.unlink(inode, "f").unwrap();
+    bench.rmdir(TOP, "d").unwrap();
+    let trash = bench.trash();
+    let place = |name: &str| trash.iter().find(|it| it.name.as_bytes() == name.as_bytes()).unwrap();
+    assert_eq!(place("f").relative_path.as_deref(), Some(&b"/d"[..]));
+    assert_eq!(place("d").id.until, place("f").id.until);
+    let below_other = bench.state.trash((dfs_common::SessionId::SYSTEM, other), None, 100);
+    assert_eq!(below_other.unwrap().0, []);
+    bench.rmdir(TOP, "other").unwrap();
+    assert_eq!(bench.trash().len(), 2, "nothing was removed from that one");
 }

@@ -10,18 +10,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use dfs_common::{CertificateIssue, MetaId, MetaPlace, NodeName};
+use dfs_common::{CertificateIssue, MetaId, NodeName};
 use dfs_disk::directory::replace_json;
 use dfs_net::Endpoint;
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
-use super::error::StartError;
-use dfs_consensus::ServiceReport;
+use super::engine::ServiceReport;
 
-/// The certificate issues that this server requires of metadata servers.
+/// The certificate issues that this server requires of the others in its group.
 #[derive(Debug, Default)]
-pub(super) struct Replaced {
+pub struct Replaced {
     /// `None`: nothing is kept on disk.
     file: Option<PathBuf>,
     endpoint: Option<Endpoint>,
@@ -32,18 +31,14 @@ pub(super) struct Replaced {
 impl Replaced {
     /// Requires the issues in the file, if it exists. A damaged file is logged, and written again
     /// when the group's record arrives.
-    pub(super) fn open(
-        file: PathBuf,
-        endpoint: Endpoint,
-        report: Arc<Mutex<ServiceReport>>,
-    ) -> Result<Self, StartError> {
+    pub fn open(file: PathBuf, endpoint: Endpoint, report: Arc<Mutex<ServiceReport>>) -> io::Result<Self> {
         let required = match read(&file) {
             Ok(required) => required,
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 warn!(path = %file.display(), %error, "the list of replaced machines is damaged; the group sends it again");
                 BTreeMap::new()
             }
-            Err(error) => return Err(StartError::io("read", &file)(error)),
+            Err(error) => return Err(error),
         };
         let replaced = Self {
             file: Some(file),
@@ -55,20 +50,20 @@ impl Replaced {
         Ok(replaced)
     }
 
-    /// Takes over the group's record of moved and replaced metadata servers.
-    pub(super) fn learn(&self, moved: &BTreeMap<MetaId, MetaPlace>) {
+    /// Takes over the metadata group's record of replaced servers.
+    pub fn learn(&self, issues: impl IntoIterator<Item = (MetaId, CertificateIssue)>) {
         let before = self.report.lock().requires.clone();
         let mut required = before.clone();
-        for (&server, place) in moved.iter().filter(|(_, place)| place.issue > CertificateIssue(0)) {
+        for (server, least) in issues.into_iter().filter(|(_, least)| *least > CertificateIssue(0)) {
             let issue = required.entry(server).or_default();
-            *issue = place.issue.max(*issue);
+            *issue = least.max(*issue);
         }
         if required == before {
             return;
         }
-        info!(?required, "another machine takes a metadata server's place");
+        info!(?required, "another machine takes the place of a server of this group");
         self.require(&required);
-        let write = |file| replace_json(file, &required).map_err(StartError::io("write", file));
+        let write = |file| replace_json(file, &required);
         match self.file.as_deref().map_or(Ok(()), write) {
             Ok(()) => self.report.lock().requires = required,
             // This process refuses the machine but does not report that, since it might accept the
@@ -80,13 +75,13 @@ impl Replaced {
     fn require(&self, required: &BTreeMap<MetaId, CertificateIssue>) {
         let Some(endpoint) = &self.endpoint else { return };
         for (&server, &issue) in required {
-            endpoint.require(NodeName::from(server), issue);
+            endpoint.require(NodeName::new(endpoint.name().role, server.0), issue);
         }
     }
 }
 
 fn read(path: &Path) -> io::Result<BTreeMap<MetaId, CertificateIssue>> {
-    match std::fs::read(path) {
+    match dfs_disk::directory::read_small(path) {
         Ok(bytes) => parse(&bytes),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
         Err(error) => Err(error),
@@ -111,19 +106,15 @@ mod tests {
             ..Replaced::default()
         };
         let requires = || replaced.report.lock().requires.clone();
-        let place = |issue| MetaPlace {
-            address: "10.0.0.9:7".parse().unwrap(),
-            issue: CertificateIssue(issue),
-        };
-        let moved = [(MetaId(1), place(0)), (MetaId(2), place(1))].into();
-        replaced.learn(&moved);
+        let moved = [(MetaId(1), CertificateIssue(0)), (MetaId(2), CertificateIssue(1))];
+        replaced.learn(moved);
         assert_eq!(requires(), BTreeMap::new());
         std::fs::create_dir(scratch.path().join("data")).unwrap();
-        replaced.learn(&moved);
+        replaced.learn(moved);
         let expected = BTreeMap::from([(MetaId(2), CertificateIssue(1))]);
         assert_eq!((requires(), read(&file).unwrap()), (expected.clone(), expected.clone()));
         // An older row does not lower the required issue.
-        replaced.learn(&[(MetaId(2), place(0))].into());
+        replaced.learn([(MetaId(2), CertificateIssue(0))]);
         assert_eq!((requires(), read(&file).unwrap()), (expected.clone(), expected));
         std::fs::write(&file, b"{\"2\":").unwrap();
         assert_eq!(read(&file).unwrap_err().kind(), io::ErrorKind::InvalidData);

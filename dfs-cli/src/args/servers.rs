@@ -1,0 +1,147 @@
+//! Arguments about storage nodes, metadata servers and key servers.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::show::{ClusterArgs, ShowArgs};
+use super::{JoinTokenArgs, KeysVerb, ServeArgs};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NodeVerb {
+    /// List the storage nodes with their state, duty and space
+    List(ShowArgs),
+    /// Prepare a directory for another storage node of a cluster that `dfs init` or `dfs dev up`
+    /// made
+    Add {
+        /// The directory that `dfs init` made
+        directory: PathBuf,
+        /// Number of the new node, and the address where the others reach it
+        #[arg(value_name = "ID=HOST:PORT")]
+        node: String,
+        /// Data directory of the node; `{}` becomes the node's name [default: data beside its
+        /// node.toml]
+        #[arg(long, value_name = "DIR")]
+        data: Option<String>,
+    },
+    /// Print a token with which one machine joins as a storage node
+    Token {
+        /// Number of the new node, and the address where the others reach it
+        #[arg(value_name = "ID=HOST:PORT")]
+        node: String,
+        #[command(flatten)]
+        token: JoinTokenArgs,
+    },
+    /// Show the duty, space and chains of a node
+    Show {
+        /// Name of the node, such as storage-4
+        name: String,
+        #[command(flatten)]
+        show: ShowArgs,
+    },
+    /// Move the chains of a node to others, so that it can be removed
+    Drain {
+        /// Name of the node, such as storage-4
+        name: String,
+        /// Return when it is in no chain any more
+        #[arg(long)]
+        wait: bool,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+    /// Cancel a drain: the node keeps its chains
+    Undrain {
+        /// Name of the node, such as storage-4
+        name: String,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+    /// Keep a node's place while it is down: no other node takes over its chains
+    Maintenance {
+        /// Name of the node, such as storage-4
+        name: String,
+        /// End the maintenance, because the node is back
+        #[arg(long)]
+        end: bool,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+    /// Remove a node that is stopped and in no chain
+    Remove {
+        /// Name of the node, such as storage-4
+        name: String,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+    /// Check whether these nodes could be stopped now, all together (exit code 3 if not)
+    OkToStop {
+        /// Names of the nodes, such as storage-4
+        #[arg(required = true)]
+        names: Vec<String>,
+        #[command(flatten)]
+        show: ShowArgs,
+    },
+    /// Make a node reopen the store that it condemned, because the disk works; sound data is kept
+    Trust {
+        /// Name of the node, such as storage-4
+        name: String,
+        /// Confirm that the disk works: data whose checksums match is then trusted
+        #[arg(long)]
+        i_know: bool,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+    /// Give up data that only the lost disk of this node has: its chains continue with outdated
+    /// copies
+    AcceptDataLoss {
+        /// Name of the node, such as storage-4
+        name: String,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct MetaArgs {
+    #[command(subcommand)]
+    pub(crate) verb: Option<ServerVerb>,
+    #[command(flatten)]
+    pub(crate) serve: Option<ServeArgs>,
+}
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct KeysArgs {
+    #[command(subcommand)]
+    pub(crate) verb: Option<KeysVerb>,
+    #[command(flatten)]
+    pub(crate) serve: Option<ServeArgs>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ServerVerb {
+    /// Change the address of a server; running clients and servers learn it
+    Move {
+        /// Name of the server, such as meta-2 or keys-2
+        name: String,
+        /// Address where the others reach it
+        #[arg(value_name = "HOST:PORT")]
+        address: String,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+    /// Replace a server by another machine, for good: the old one is refused if it returns
+    Replace {
+        /// The directory that `dfs init` made
+        directory: PathBuf,
+        /// Name of the server, such as meta-2 or keys-2
+        name: String,
+        /// Address where the others reach the new machine
+        #[arg(value_name = "HOST:PORT")]
+        address: String,
+        /// Data directory of the server; `{}` becomes the server's name [default: as before]
+        #[arg(long, value_name = "DIR")]
+        data: Option<String>,
+    },
+}

@@ -1,0 +1,236 @@
+//! `dfs keys restore`: writes the directories of new key servers, and whatever else of `dfs init`
+//! is missing. It talks to no server.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer};
+use dfs_common::wire::members::Addresses;
+use dfs_common::{CertificateIssue, MetaId, NodeName, Role};
+use dfs_crypto::{Keyring, Recipient, RootKey, passphrase};
+use dfs_keys::backup::{Backup, Contents};
+
+use crate::args::RestoreArgs;
+use crate::config::{self, ADMIN_CREDENTIALS};
+use crate::failure::{Code, Failure, Outcome};
+use crate::files::{self, CLUSTER_FILE};
+use crate::members::login::read_passphrase;
+use crate::{init, moment, output, servers};
+
+pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
+    let moves = init::parse_members(&arguments.keys)?;
+    let (file, backup) = latest(&arguments.file)?;
+    let directory = arguments
+        .directory
+        .as_ref()
+        .filter(|_| !arguments.rehearse)
+        .map(std::path::absolute)
+        .transpose()?;
+    let known = directory
+        .as_deref()
+        .map(|directory| existing(directory, &backup))
+        .transpose()?
+        .flatten();
+    let key = key_of(&backup, &arguments.shares)?;
+    let contents = backup.open(&key).map_err(Failure::plain)?;
+    let root = backup
+        .header
+        .lock
+        .root
+        .as_ref()
+        .map(|root| RootKey::receive(&key, root))
+        .transpose()?;
+    output::line(&format!(
+        "{} of {} has the keys of {} volumes of cluster {}, its authority, and {} root key.",
+        file.display(),
+        output::utc(backup.header.at),
+        backup.header.covers.len(),
+        backup.header.cluster,
+        if root.is_some() { "its" } else { "no" }
+    ));
+    let Some(directory) = directory else {
+        return Ok(Code::Ok);
+    };
+
+    let mut cluster = known.clone().unwrap_or_else(|| cluster_file(&backup, &contents));
+    for member in &moves {
+        let server = cluster.keys.iter_mut().find(|server| server.id == member.id);
+        server
+            .ok_or_else(|| Failure::usage(format!("the cluster has no keys-{}", member.id)))?
+            .address = member.address;
+    }
+    let root = root.or_else(|| init::root_key(&directory).ok());
+    if known.is_some() {
+        for member in &moves {
+            servers::change_files(
+                &directory.join(CLUSTER_FILE),
+                NodeName::new(Role::Keys, member.id),
+                member.address,
+            )?;
+        }
+    }
+    write_administration(&directory, &cluster, &contents, root.as_ref())?;
+    // The servers replace an automatic backup by themselves.
+    let is_automatic = contents.automatic().is_some()
+        && file.extension().is_some_and(|it| it == "backup")
+        && file
+            .file_name()
+            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"keys-"));
+    let place = (!is_automatic).then(|| super::backup::place_of(&file)).transpose()?;
+    for (id, address) in cluster.key_addresses() {
+        let name = NodeName::new(Role::Keys, id.0);
+        let member = (name, issue_of(&contents, id), address);
+        let data = Some(arguments.data.as_deref().unwrap_or("data"));
+        servers::write_successor(&directory, &cluster, member, data, |credentials| {
+            if let Some(root) = root.as_ref().filter(|_| contents.has_files_key) {
+                Keyring::from(root).save(credentials).context("files.key")?;
+            }
+            Ok(contents.plant(&backup.header, place.as_deref(), credentials)?)
+        })?;
+    }
+    if known.is_none() {
+        config::write(&directory.join(CLUSTER_FILE), &cluster)?;
+    }
+    print_steps(&directory, &contents);
+    Ok(Code::Ok)
+}
+
+fn print_steps(directory: &Path, contents: &Contents) {
+    let directory = directory.display();
+    output::line(&format!(
+        "{directory}/nodes has new key servers, with the keys unsealed. Next:"
+    ));
+    output::line("  1. move nodes/keys-N to each machine, keep no copy, and add its [node.wrapper] if it has an HSM");
+    output::line("  2. on all of them, with an empty data directory: dfs keys --config node.toml");
+    output::line(&format!(
+        "  3. dfs health detail --cluster {directory}/cluster.toml, which counts files that are newer than the backup's keys"
+    ));
+    if let Some(automatic) = contents.automatic() {
+        output::line(&format!("Automatic backups go on in {automatic}."));
+    }
+}
+
+/// The file, or the latest of a directory's automatic backups.
+fn latest(path: &Path) -> Outcome<(PathBuf, Backup)> {
+    let Ok(entries) = std::fs::read_dir(path) else {
+        return Ok((path.to_owned(), Backup::read(path).map_err(Failure::plain)?));
+    };
+    let files = entries
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|file| file.extension().is_some_and(|it| it == "backup"));
+    let read = files.filter_map(|file| {
+        let backup = Backup::read(&file)
+            .inspect_err(|error| output::complain(&error.detail))
+            .ok()?;
+        Some((file, backup))
+    });
+    let all: Vec<_> = read.collect();
+    if all
+        .windows(2)
+        .any(|pair| pair[0].1.header.cluster != pair[1].1.header.cluster)
+    {
+        return Err(Failure::usage(format!(
+            "{} has backups of several clusters; name a file",
+            path.display()
+        )));
+    }
+    // A server that was cut off has written its older keys later.
+    let versions = |backup: &Backup| backup.header.covers.values().map(|last| u64::from(last.0)).sum::<u64>();
+    let found = all
+        .into_iter()
+        .max_by_key(|(_, backup)| (versions(backup), backup.header.at));
+    found.ok_or_else(|| Failure::new(format!("{} has no backup of keys", path.display())))
+}
+
+/// The configuration in the directory, if `dfs init` made it. `None`: the directory is new.
+fn existing(directory: &Path, backup: &Backup) -> Outcome<Option<ClusterConfig>> {
+    if files::is_empty(directory).unwrap_or(true) {
+        return Ok(None);
+    }
+    let refused = || {
+        Failure::usage(format!(
+            "{} is neither empty nor the directory of the backup's cluster",
+            directory.display()
+        ))
+    };
+    let found = config::read(&directory.join(CLUSTER_FILE))
+        .map_err(|_| refused())?
+        .config;
+    if found.cluster_id()? != backup.header.cluster || found.keys.is_empty() {
+        return Err(refused());
+    }
+    Ok(Some(found))
+}
+
+fn key_of(backup: &Backup, shares: &[PathBuf]) -> Outcome<Recipient> {
+    match (&backup.header.lock.salt, shares) {
+        (Some(salt), []) => Ok(passphrase::recipient(
+            &read_passphrase("Passphrase of the backup: ")?.0,
+            salt,
+        )?),
+        (Some(_), _) => Err(Failure::usage(
+            "this backup is sealed with a passphrase, not for the custodians",
+        )),
+        (None, [_, _]) => super::custodians::combine(shares),
+        (None, _) => Err(Failure::usage(
+            "this backup is sealed for the custodians; give --share twice",
+        )),
+    }
+}
+
+fn cluster_file(backup: &Backup, contents: &Contents) -> ClusterConfig {
+    let servers = |all: &Addresses| {
+        all.iter()
+            .map(|(id, &address)| MetaServer { id: id.0, address })
+            .collect()
+    };
+    ClusterConfig {
+        cluster: backup.header.cluster.to_string(),
+        credentials: "credentials".into(),
+        cipher_library: CipherLibrary::default(),
+        node: None,
+        meta: servers(&contents.meta),
+        keys: servers(&contents.key_servers),
+    }
+}
+
+/// The server may have been replaced any number of times since the backup. The clock's count of
+/// seconds is above that, and above the issue of an earlier restore.
+fn issue_of(contents: &Contents, server: MetaId) -> CertificateIssue {
+    let known = contents
+        .revoked
+        .get(&NodeName::new(Role::Keys, server.0))
+        .copied()
+        .unwrap_or_default();
+    known
+        .next()
+        .max(CertificateIssue(u32::try_from(moment::now().to_parts().0).unwrap_or(0)))
+}
+
+/// Writes what the directory lacks: authority, root key, and credentials of host and administrator.
+fn write_administration(
+    directory: &Path,
+    cluster: &ClusterConfig,
+    contents: &Contents,
+    root: Option<&RootKey>,
+) -> Outcome<()> {
+    if init::authority(directory).is_err() {
+        init::give_authority(&contents.authority()?, &directory.join("ca"))?;
+    }
+    if let Some(root) = root.filter(|_| init::root_key(directory).is_err()) {
+        root.save(&directory.join("root.key")).context("root key")?;
+    }
+    for (role, at) in [
+        (Role::Client, directory.join(&cluster.credentials)),
+        (Role::Admin, directory.join(ADMIN_CREDENTIALS)),
+    ] {
+        if !at.join("cert.pem").exists() {
+            let name = NodeName::new(role, 1);
+            let issue = contents.revoked.get(&name).copied().unwrap_or_default();
+            init::make_private(&at)?;
+            init::certify(&init::authority(directory)?, (name, issue), cluster)?.save(&at)?;
+        }
+    }
+    Ok(())
+}

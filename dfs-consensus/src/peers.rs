@@ -1,0 +1,136 @@
+//! Sends consensus messages to the other servers of a group, over the control lane.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use dfs_common::wire::Lane;
+use dfs_common::wire::keys::{KeyRequest, KeyResponse};
+use dfs_common::wire::members::Addresses;
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::{ErrorCode, MetaId, NodeName, Reason, Result, Role, Whereabouts};
+use dfs_net::{Endpoint, NetError, Peer};
+use parking_lot::Mutex;
+use tracing::error;
+
+use super::network::Transport;
+
+#[derive(Debug, thiserror::Error)]
+enum Fault {
+    #[error("server {0} of this group is not in this server's configuration")]
+    NotConfigured(MetaId),
+    #[error("server {0} of this group has given an answer of another kind")]
+    OtherAnswer(MetaId),
+}
+
+impl Reason for Fault {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::NotConfigured(_) => ErrorCode::InvalidArgument,
+            Self::OtherAnswer(_) => ErrorCode::BadMessage,
+        }
+    }
+}
+
+/// The transport of metadata servers and of key servers. The endpoint's role says which group it
+/// is.
+pub struct BetweenServers {
+    endpoint: Endpoint,
+    /// Where an administrator has moved a server.
+    moved: Box<dyn Fn(MetaId) -> Option<SocketAddr> + Send + Sync>,
+    places: Mutex<BTreeMap<MetaId, Whereabouts>>,
+    refused_by: Mutex<BTreeSet<MetaId>>,
+}
+
+impl std::fmt::Debug for BetweenServers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "BetweenServers({})", self.endpoint.name())
+    }
+}
+
+impl BetweenServers {
+    pub fn new(
+        endpoint: Endpoint,
+        configured: &Addresses,
+        moved: impl Fn(MetaId) -> Option<SocketAddr> + Send + Sync + 'static,
+    ) -> Self {
+        let places = configured.iter().map(|(&id, &address)| (id, Whereabouts::new(address)));
+        Self {
+            endpoint,
+            moved: Box::new(moved),
+            places: Mutex::new(places.collect()),
+            refused_by: Mutex::default(),
+        }
+    }
+
+    /// The server at the address where it was last reached, or to which it was moved.
+    fn peer(&self, id: MetaId) -> Option<(Peer, SocketAddr)> {
+        let moved = (self.moved)(id);
+        let mut places = self.places.lock();
+        let place = places.get_mut(&id)?;
+        if let Some(moved) = moved {
+            place.hear(moved);
+        }
+        let name = NodeName::new(self.endpoint.name().role, id.0);
+        Some((self.endpoint.peer(name, place.address()), place.address()))
+    }
+
+    /// Records how a call to that server ended.
+    fn note(&self, server: MetaId, at: SocketAddr, error: Option<&NetError>) {
+        match error {
+            None | Some(NetError::Remote(_)) => {
+                self.refused_by.lock().remove(&server);
+                return;
+            }
+            // Only the first refusal is logged: the others would be the same.
+            Some(error @ NetError::Refused { .. }) if self.refused_by.lock().insert(server) => {
+                error!(%error, "a server of this group refuses this one");
+            }
+            Some(_) => {}
+        }
+        let mut places = self.places.lock();
+        // Several calls to one address may fail together. Only the first one switches to the next
+        // address.
+        if let Some(place) = places.get_mut(&server).filter(|place| place.address() == at) {
+            place.failed();
+        }
+    }
+}
+
+#[async_trait]
+impl Transport for BetweenServers {
+    async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> Result<Vec<u8>> {
+        let (peer, address) = self.peer(to).ok_or(Fault::NotConfigured(to))?;
+        let answer = if self.endpoint.name().role == Role::Keys {
+            let request = KeyRequest::Consensus { kind, body };
+            let answer = peer.call(Lane::Control, &request, &[], deadline).await;
+            answer.map(|(answer, _)| match answer {
+                KeyResponse::Consensus { body } => Ok(body),
+                KeyResponse::Failed(error) => Err(error),
+                _ => Err(Fault::OtherAnswer(to).into()),
+            })
+        } else {
+            let request = MetaRequest::Consensus { kind, body };
+            let answer = peer.call(Lane::Control, &request, &[], deadline).await;
+            answer.map(|(answer, _)| match answer {
+                MetaResponse::Consensus { body } => Ok(body),
+                MetaResponse::Failed(error) => Err(error),
+                _ => Err(Fault::OtherAnswer(to).into()),
+            })
+        };
+        self.note(to, address, answer.as_ref().err());
+        answer?
+    }
+
+    async fn death(&self, of: MetaId) {
+        match self.peer(of) {
+            Some((peer, _)) => peer.death(None).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    fn is_port_taken(&self) -> bool {
+        self.endpoint.is_port_taken()
+    }
+}

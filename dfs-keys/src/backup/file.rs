@@ -1,0 +1,180 @@
+//! The file of a backup (docs/FORMATS.md).
+
+use std::io::Read;
+use std::path::Path;
+
+use dfs_common::wire::backup::{BackupLock, Coverage};
+use dfs_common::wire::keys::{Envelope, Master};
+use dfs_common::wire::members::{Addresses, Revoked};
+use dfs_common::{ClusterId, Result, Timestamp, codec};
+use dfs_crypto::{CertificateAuthority, Recipient, envelope};
+use serde::{Deserialize, Serialize};
+use zeroize::{Zeroize, Zeroizing};
+
+use crate::error::KeyError;
+use crate::vault::Change;
+
+pub const BACKUP_MAX_BYTES: u64 = 256 << 20;
+
+const MAGIC: &[u8] = b"dfs key backup ";
+const VERSION: &[u8] = b"1\n";
+
+/// What anybody can read. The seal covers it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    pub cluster: ClusterId,
+    pub at: Timestamp,
+    pub master: Master,
+    pub covers: Coverage,
+    pub lock: BackupLock,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Backup {
+    pub header: Header,
+    sealed: Envelope,
+}
+
+/// What the passphrase or the custodians open.
+#[derive(Serialize, Deserialize)]
+pub struct Contents {
+    pub meta: Addresses,
+    pub key_servers: Addresses,
+    pub revoked: Revoked,
+    /// The cluster had files before it had a key service.
+    pub has_files_key: bool,
+    pub(super) authority: String,
+    pub(super) authority_key: String,
+    pub(super) master_key: [u8; 32],
+    pub(super) vault: Vec<Change>,
+}
+
+impl std::fmt::Debug for Contents {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Contents(..)")
+    }
+}
+
+impl Drop for Contents {
+    fn drop(&mut self) {
+        self.authority_key.zeroize();
+        self.master_key.zeroize();
+    }
+}
+
+impl Contents {
+    pub fn authority(&self) -> Result<CertificateAuthority> {
+        Ok(CertificateAuthority::parse(
+            &self.authority,
+            &self.authority_key,
+            Path::new("the backup"),
+        )?)
+    }
+
+    /// The directory of the automatic backups.
+    #[must_use]
+    pub fn automatic(&self) -> Option<&str> {
+        self.vault.iter().find_map(|change| match change {
+            Change::BackupPlan(Some(plan)) => Some(plan.directory.as_str()),
+            _ => None,
+        })
+    }
+}
+
+impl Backup {
+    pub(super) fn seal(header: Header, contents: &Contents) -> Result<Vec<u8>> {
+        let plain = Zeroizing::new(codec::encode(contents)?);
+        let sealed = envelope::seal(header.lock.to, &codec::encode(&header)?, &plain)?;
+        let mut bytes = [MAGIC, VERSION, &codec::encode(&Self { header, sealed })?].concat();
+        bytes.extend(*blake3::hash(&bytes).as_bytes());
+        if bytes.len() as u64 > BACKUP_MAX_BYTES {
+            return Err(KeyError::BadBackup("the backup would be larger than 256 MiB").into());
+        }
+        Ok(bytes)
+    }
+
+    pub fn parse(bytes: &[u8]) -> Result<Self> {
+        let rest = bytes
+            .strip_prefix(MAGIC)
+            .ok_or(KeyError::BadBackup("it is not a backup of keys"))?;
+        let rest = rest
+            .strip_prefix(VERSION)
+            .ok_or(KeyError::BadBackup("it is from a later version of dfs, or was changed"))?;
+        let whole = |(_, sum): &(_, &[u8; blake3::OUT_LEN])| blake3::hash(&bytes[..bytes.len() - sum.len()]) == **sum;
+        let (body, _) = rest
+            .split_last_chunk()
+            .filter(whole)
+            .ok_or(KeyError::BadBackup("it is damaged or incomplete"))?;
+        codec::decode(body)
+    }
+
+    pub fn read(path: &Path) -> Result<Self> {
+        let mut bytes = Vec::new();
+        let file = dfs_crypto::file::open(path, BACKUP_MAX_BYTES);
+        file.and_then(|file| file.take(BACKUP_MAX_BYTES).read_to_end(&mut bytes))
+            .map_err(KeyError::file(path))?;
+        Self::parse(&bytes).map_err(|error| error.context(path.display()))
+    }
+
+    pub fn open(&self, key: &Recipient) -> Result<Contents> {
+        if key.public_key() != self.header.lock.to {
+            let why = match self.header.lock.salt {
+                Some(_) => "that is not the passphrase of this backup",
+                None => "those are not the shares of this backup's custodians",
+            };
+            return Err(KeyError::BadBackup(why).into());
+        }
+        codec::decode(&key.open(&codec::encode(&self.header)?, &self.sealed)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dfs_common::wire::keys::MasterId;
+
+    use super::*;
+
+    #[test]
+    fn only_its_key_opens_a_backup_and_any_damage_is_noticed() {
+        let key = Recipient::generate().unwrap();
+        let header = Header {
+            cluster: ClusterId([1; 16]),
+            at: Timestamp::from_nanos(7),
+            master: Master {
+                id: MasterId {
+                    generation: 1,
+                    fingerprint: [2; 16],
+                },
+                custodians: None,
+            },
+            covers: Coverage::new(),
+            lock: BackupLock {
+                to: key.public_key(),
+                salt: None,
+                root: None,
+            },
+        };
+        let contents = Contents {
+            meta: Addresses::new(),
+            key_servers: Addresses::new(),
+            revoked: Revoked::new(),
+            has_files_key: false,
+            authority: String::new(),
+            authority_key: "the authority's key".into(),
+            master_key: [3; 32],
+            vault: Vec::new(),
+        };
+        let bytes = Backup::seal(header, &contents).unwrap();
+        assert!(bytes.starts_with(b"dfs key backup 1\n\x01\x01") && !bytes.windows(9).any(|part| part == b"authority"));
+        let mut backup = Backup::parse(&bytes).unwrap();
+        assert_eq!(backup.open(&key).unwrap().master_key, [3; 32]);
+        assert!(backup.open(&Recipient::generate().unwrap()).is_err());
+        backup.header.at = Timestamp::from_nanos(8);
+        assert!(backup.open(&key).is_err());
+        for at in 0..bytes.len() {
+            let mut damaged = bytes.clone();
+            damaged[at] ^= 1;
+            assert!(Backup::parse(&damaged).is_err() && Backup::parse(&bytes[..at]).is_err());
+        }
+    }
+}

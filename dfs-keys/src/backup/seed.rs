@@ -1,0 +1,83 @@
+//! A restore leaves the opened backup among the credentials of each new server. The first leader
+//! commits it under a new master key, and each server erases its copy once it has wrapped that.
+
+use std::io::{ErrorKind, Read};
+use std::path::Path;
+
+use dfs_common::wire::backup::BackupRecord;
+use dfs_common::wire::keys::Master;
+use dfs_common::{Result, codec};
+use dfs_crypto::MasterKey;
+use tracing::info;
+use zeroize::Zeroizing;
+
+use super::file::{BACKUP_MAX_BYTES, Contents, Header};
+use super::taking::Backups;
+use crate::error::KeyError;
+use crate::service::KeyService;
+use crate::vault::Change;
+
+const SEED: &str = "restored.keys";
+
+/// Changes in one command. The largest has about 150 KiB.
+const TOGETHER: usize = 4;
+
+impl Contents {
+    /// Writes the seed into the credentials of a new key server. `place` is where the backup is,
+    /// unless the servers will replace it by themselves.
+    pub fn plant(&self, header: &Header, place: Option<&str>, credentials: &Path) -> Result<()> {
+        let mut changes = self.vault.clone();
+        for change in &mut changes {
+            // A join token may have been used since.
+            if let Change::Member(_, member) = change {
+                member.ticket = None;
+            }
+        }
+        changes.extend(place.map(|place| {
+            let record = BackupRecord {
+                place: place.to_owned(),
+                at: header.at,
+                covers: header.covers.clone(),
+            };
+            Change::Backup(place.to_owned(), Some(record))
+        }));
+        let bytes = Zeroizing::new(codec::encode(&(header.master, &self.master_key, changes))?);
+        let path = credentials.join(SEED);
+        Ok(dfs_crypto::file::replace(&path, &bytes).map_err(KeyError::file(path))?)
+    }
+}
+
+impl Backups {
+    pub(crate) fn erase_seed(&self) -> Result<()> {
+        let path = self.credentials.join(SEED);
+        Ok(crate::wrapper::erase(&path).map_err(KeyError::file(path))?)
+    }
+}
+
+impl KeyService {
+    /// Returns whether there is a seed. The next leader repeats an import that was interrupted.
+    pub(crate) async fn import_seed(&self) -> Result<bool> {
+        let (path, mut bytes) = (self.backups.credentials.join(SEED), Zeroizing::new(Vec::new()));
+        match dfs_crypto::file::open(&path, BACKUP_MAX_BYTES).and_then(|mut file| file.read_to_end(&mut bytes)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+            read => read.map_err(KeyError::file(&path))?,
+        };
+        let (before, mut key, changes): (Master, [u8; 32], Vec<Change>) = codec::decode(&bytes)?;
+        let old = MasterKey::from_slice(&key).filter(|old| old.id(before.id.generation) == before.id);
+        zeroize::Zeroize::zeroize(&mut key);
+        let old = old.ok_or(KeyError::OtherMaster)?;
+        let (master, key) = self.next_master(Some(before), before.custodians).await?;
+        for changes in changes.chunks(TOGETHER) {
+            let vault = self.current().await?;
+            if vault.master.is_some() || !self.propose(&vault.command(Change::Several(changes.to_vec()))).await? {
+                return Err(KeyError::Changed.into());
+            }
+        }
+        let vault = self.current().await?;
+        if vault.master.is_some() || !self.propose(&vault.rekey(Some(&old), (master, &key), None)?).await? {
+            return Err(KeyError::Changed.into());
+        }
+        info!(volumes = vault.volumes.len(), "the keys are restored from a backup");
+        Ok(true)
+    }
+}

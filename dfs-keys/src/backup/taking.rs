@@ -1,0 +1,217 @@
+//! Makes backups, and knows which versions they have.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use dfs_common::wire::backup::{BackupLock, BackupRecord, BackupState, KnownBackups};
+use dfs_common::wire::keys::{KeyEvent, KeyResponse};
+use dfs_common::wire::meta::UpdateId;
+use dfs_common::{KekVersion, Result, VolumeId};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::file::{Backup, Contents, Header};
+use crate::error::KeyError;
+use crate::service::KeyService;
+use crate::updates::Requester;
+use crate::vault::{Change, Vault};
+
+pub(crate) const PIECE_BYTES: usize = 256 << 10;
+
+/// Backups that are being fetched at a time.
+const FETCHED_MAX: usize = 4;
+
+/// Places that are remembered. `dfs shred` could not name a backup that is forgotten.
+const PLACES_MAX: usize = 1_024;
+const PLACE_MAX_BYTES: usize = 1_024;
+
+/// An automatic backup usually takes milliseconds.
+const AUTOMATIC_WAIT: Duration = Duration::from_secs(1);
+
+/// This server's automatic backup.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Automatic {
+    pub(super) written: Option<Header>,
+    pub(super) fault: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Backups {
+    pub(super) credentials: PathBuf,
+    pub(super) automatic: watch::Sender<Automatic>,
+    fetched: Mutex<VecDeque<(UpdateId, Vec<u8>)>>,
+}
+
+impl Backups {
+    pub(crate) fn new(credentials: PathBuf) -> Self {
+        Self {
+            credentials,
+            automatic: watch::Sender::default(),
+            fetched: Mutex::default(),
+        }
+    }
+
+    fn written(&self, vault: &Vault) -> Option<Header> {
+        vault
+            .backup_plan
+            .as_ref()
+            .and_then(|_| self.automatic.borrow().written.clone())
+    }
+
+    /// The generation of the master key in the automatic backup.
+    pub(crate) fn generation(&self, vault: &Vault) -> Option<u64> {
+        Some(self.written(vault)?.master.id.generation)
+    }
+
+    fn covers(&self, vault: &Vault, id: VolumeId, version: KekVersion) -> bool {
+        let automatic = self.automatic.borrow();
+        let automatic = automatic.written.iter().filter(|_| vault.backup_plan.is_some());
+        let mut all = vault
+            .backups
+            .values()
+            .map(|it| &it.covers)
+            .chain(automatic.map(|it| &it.covers));
+        all.any(|covers| covers.get(&id) >= Some(&version))
+    }
+
+    pub(crate) async fn await_automatic(&self, vault: &Vault, id: VolumeId, version: KekVersion) {
+        let mut automatic = self.automatic.subscribe();
+        let is_settled = |it: &Automatic| {
+            it.fault.is_some()
+                || it
+                    .written
+                    .as_ref()
+                    .is_some_and(|it| it.covers.get(&id) >= Some(&version))
+        };
+        if vault.backup_plan.is_some() {
+            let _ = tokio::time::timeout(AUTOMATIC_WAIT, automatic.wait_for(is_settled)).await;
+        }
+    }
+
+    /// # Errors
+    /// If there are backups, and none has this version.
+    pub(crate) async fn require(&self, vault: &Vault, id: VolumeId, version: KekVersion) -> Result<(), KeyError> {
+        self.await_automatic(vault, id, version).await;
+        match (&vault.backup_plan, vault.backups.len()) {
+            (None, 0) => Ok(()),
+            _ if self.covers(vault, id, version) => Ok(()),
+            (Some(_), _) if self.automatic.borrow().fault.is_none() => Err(KeyError::AwaitsBackup),
+            _ => Err(KeyError::NeedsBackup),
+        }
+    }
+
+    pub(crate) fn state(&self, vault: &Vault) -> BackupState {
+        let is_automatic = vault.backup_plan.is_some();
+        let times = vault.backups.values().map(|it| it.at);
+        let last = times.chain(self.written(vault).map(|it| it.at)).max();
+        let fault = self.automatic.borrow().fault.clone().filter(|_| is_automatic);
+        // A working automatic backup lags only by the time that it takes to write it.
+        let may_lag = if is_automatic { fault.is_some() } else { last.is_some() };
+        let uncovered = vault
+            .coverage()
+            .into_iter()
+            .filter(|&(id, version)| may_lag && !self.covers(vault, id, version));
+        BackupState {
+            last,
+            is_automatic,
+            uncovered: uncovered.map(|(id, _)| id).collect(),
+            fault,
+        }
+    }
+}
+
+impl KeyService {
+    pub(super) fn make_backup(&self, vault: &Vault, lock: BackupLock) -> Result<(Header, Vec<u8>)> {
+        let (master, key) = vault.master.zip(self.master_of(vault)).ok_or(KeyError::NoMaster)?;
+        let header = Header {
+            cluster: self.cluster,
+            at: self.now(),
+            master,
+            covers: vault.coverage(),
+            lock,
+        };
+        let (meta, key_servers) = self.reporter.addresses();
+        let contents = Contents {
+            meta,
+            key_servers,
+            revoked: self
+                .reporter
+                .validity
+                .lock()
+                .as_ref()
+                .map(|it| it.revoked.clone())
+                .unwrap_or_default(),
+            has_files_key: self.ring.has(VolumeId::DEFAULT, KekVersion::FILES_KEY),
+            authority: self.authority.certificate_pem().to_owned(),
+            authority_key: self.authority.expose_key().to_string(),
+            master_key: *key.expose(),
+            vault: vault.as_changes().collect(),
+        };
+        Ok((header.clone(), Backup::seal(header, &contents)?))
+    }
+
+    pub(crate) async fn backup_piece(&self, by: Requester, lock: BackupLock, offset: u64) -> Result<KeyResponse> {
+        let piece = |fetched: &VecDeque<(UpdateId, Vec<u8>)>| {
+            let (_, bytes) = fetched.iter().find(|(id, _)| *id == by.1)?;
+            let rest = bytes.get(usize::try_from(offset).ok()?..)?;
+            Some(KeyResponse::Backup(rest[..rest.len().min(PIECE_BYTES)].to_vec()))
+        };
+        if offset == 0 && piece(&self.backups.fetched.lock()).is_none() {
+            let (vault, _) = self.opened().await?;
+            self.metadata.record(by, KeyEvent::Backup("fetched".to_owned())).await?;
+            let (_, bytes) = self.make_backup(&vault, lock)?;
+            let mut fetched = self.backups.fetched.lock();
+            if fetched.len() >= FETCHED_MAX {
+                fetched.pop_front();
+            }
+            fetched.push_back((by.1, bytes));
+        }
+        let interrupted = KeyError::BadBackup("the backup was interrupted by an election; try again");
+        Ok(piece(&self.backups.fetched.lock()).ok_or(interrupted)?)
+    }
+
+    pub(crate) async fn known_backups(&self, volume: VolumeId) -> Result<KeyResponse> {
+        let vault = self.current().await?;
+        let mut files: Vec<_> = vault.backups.values().cloned().collect();
+        for record in &mut files {
+            record.covers.retain(|&id, _| id == volume);
+        }
+        let automatic = vault.backup_plan.as_ref().map(|plan| plan.directory.clone());
+        Ok(KeyResponse::Backups(KnownBackups { files, automatic }))
+    }
+
+    pub(crate) async fn note_backup(&self, by: Requester, record: BackupRecord) -> Result<KeyResponse> {
+        if record.place.len() > PLACE_MAX_BYTES {
+            return Err(KeyError::BadBackup("the path of a backup may have 1,024 bytes").into());
+        }
+        self.metadata
+            .record(by, KeyEvent::Backup(format!("stored at {}", record.place)))
+            .await?;
+        let note = |vault: &Vault| {
+            if vault.backups.len() >= PLACES_MAX && !vault.backups.contains_key(&record.place) {
+                return Err(
+                    KeyError::BadBackup("1,024 backups are known; remove some: dfs keys backup --forget").into(),
+                );
+            }
+            Ok((
+                vec![Change::Backup(record.place.clone(), Some(record.clone()))],
+                KeyResponse::Done,
+            ))
+        };
+        self.once(by.1, note).await
+    }
+
+    pub(crate) async fn forget_backup(&self, by: Requester, place: String) -> Result<KeyResponse> {
+        if !self.current().await?.backups.contains_key(&place) {
+            return Err(KeyError::NoSuchBackup(place).into());
+        }
+        self.metadata
+            .record(by, KeyEvent::Backup(format!("forgotten at {place}")))
+            .await?;
+        self.once(by.1, |_| {
+            Ok((vec![Change::Backup(place.clone(), None)], KeyResponse::Done))
+        })
+        .await
+    }
+}

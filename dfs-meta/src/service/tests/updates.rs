@@ -1,0 +1,251 @@
+//! Every update takes effect once, whether its copies come together or late.
+
+use dfs_common::conflict::{ConflictId, Resolution};
+use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::keys::KeyEvent;
+use dfs_common::wire::meta::{AllowanceRequest, NodeAction, Update};
+use dfs_common::{
+    CertificateIssue, HealthCode, Level, MetaPlace, Owner, Permissions, PrincipalChange, PrincipalKind, TokenRequest,
+    User, VolumeChange, VolumeId, VolumeLimits,
+};
+
+use super::*;
+
+const ADMIN: NodeName = NodeName::new(Role::Admin, 1);
+
+/// A new kind of update does not compile until it has a number, and then needs a case below.
+const fn kind(update: &Update) -> usize {
+    match update {
+        Update::OpenSession { .. } => 0,
+        Update::Allow(_) => 1,
+        Update::IssueToken { .. } => 2,
+        Update::RevokeToken(_) => 3,
+        Update::ResolveConflict { .. } => 4,
+        Update::EmptyTrash(_) => 5,
+        Update::Administer { .. } => 6,
+        Update::PauseResyncs(_) => 7,
+        Update::SetWriteFloor(_) => 8,
+        Update::MoveServer { .. } => 9,
+        Update::EvictSession(_) => 10,
+        Update::SetVolume { .. } => 11,
+        Update::ChangePrincipals(_) => 12,
+        Update::Revoke(_) => 13,
+        Update::Mute { .. } => 14,
+        Update::SetAudit(_) => 15,
+        Update::SetAuditDays(_) => 16,
+        Update::RecordKeyEvent { .. } => 17,
+    }
+}
+
+struct Sent<'a> {
+    world: &'a World,
+    all: Vec<(NodeName, MetaRequest, MetaResponse)>,
+    kinds: BTreeSet<usize>,
+}
+
+/// Without the parts that say what is true at the time of the answer.
+fn essence(answer: MetaResponse) -> String {
+    match answer {
+        MetaResponse::SessionOpened { session, .. } => session.to_string(),
+        other => format!("{other:?}"),
+    }
+}
+
+impl Sent<'_> {
+    /// Sends two copies at once.
+    async fn send(&mut self, peer: NodeName, update: Update) -> MetaResponse {
+        self.kinds.insert(kind(&update));
+        let request = update.once();
+        let copy = || Box::pin(self.world.call(peer, request.clone()));
+        let (first, second) = tokio::join!(copy(), copy());
+        assert_eq!(essence(first.clone()), essence(second), "{request:?}");
+        self.all.push((peer, request, first.clone()));
+        first
+    }
+
+    async fn done(&mut self, update: Update) {
+        assert_eq!(
+            self.send(ADMIN, update.clone()).await,
+            MetaResponse::Administered,
+            "{update:?}"
+        );
+    }
+
+    /// Each of these is followed by one that a late copy of it would undo.
+    async fn settings(&mut self, directory: InodeId) {
+        for (round, action) in [(1, NodeAction::BeginMaintenance), (2, NodeAction::EndMaintenance)] {
+            let address = SocketAddr::from(([127, 0, 0, 9], 7000 + round as u16));
+            let place = MetaPlace {
+                address,
+                issue: CertificateIssue(0),
+            };
+            let limits = VolumeLimits {
+                bytes: Some(u64::from(round) << 30),
+                inodes: None,
+            };
+            for update in [
+                Update::Administer {
+                    node: StorageId(1),
+                    action,
+                },
+                Update::PauseResyncs(round == 1),
+                Update::SetWriteFloor(if round == 1 { Level::All } else { Level::One }),
+                Update::MoveServer {
+                    server: MetaId(2).into(),
+                    place,
+                },
+                Update::SetVolume {
+                    directory,
+                    change: VolumeChange::Limits(limits),
+                },
+                Update::Mute {
+                    code: HealthCode::NodeDown,
+                    seconds: 600 * round,
+                },
+                Update::SetAudit(AuditSettings {
+                    keep_bytes: u64::from(round) << 20,
+                    hosts: true,
+                }),
+                Update::SetAuditDays(round),
+            ] {
+                self.done(update).await;
+            }
+        }
+    }
+
+    async fn repeat_all(self) {
+        let world = self.world;
+        let before = rows(world);
+        for (number, (peer, request, first)) in self.all.into_iter().enumerate().rev() {
+            let late = world.call(peer, request.clone()).await;
+            if number == 0 {
+                assert!(matches!(late, MetaResponse::Failed(error) if error.code == ErrorCode::SessionExpired));
+            } else {
+                assert_eq!(essence(late), essence(first), "{request:?}");
+            }
+            assert!(rows(world) == before, "{request:?} has changed something");
+        }
+    }
+
+    async fn users(&mut self, inode: InodeId) {
+        let user = User {
+            name: "alice".parse().unwrap(),
+            uid: 1_500,
+            gid: 1_500,
+            groups: [].into(),
+            roles: ["admin".parse().unwrap()].into(),
+            disabled: false,
+        };
+        let added = self
+            .send(
+                ADMIN,
+                Update::ChangePrincipals(PrincipalChange::Add(user.clone(), PrincipalKind::Person)),
+            )
+            .await;
+        assert!(matches!(added, MetaResponse::UserAdded(_)), "{added:?}");
+        let request = TokenRequest {
+            inode,
+            permissions: Permissions::READ,
+            seconds: 600,
+            holder: None,
+            user: Some(user.name),
+        };
+        self.send(ADMIN, Update::IssueToken { request, within: None }).await;
+        let tokens = self.world.shared.state.tokens(None).unwrap();
+        assert_eq!(tokens.len(), 1);
+        self.done(Update::RevokeToken(tokens[0].id)).await;
+    }
+}
+
+/// All rows but those of findings, which a background task changes.
+fn rows(world: &World) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut rows = Vec::new();
+    let mut sink = |key: &[u8], value: &[u8]| {
+        if key != b"m\x10" && !key.starts_with(b"f") {
+            rows.push((key.to_vec(), value.to_vec()));
+        }
+        Ok(())
+    };
+    world.engine.machine.export(&mut sink).unwrap();
+    rows
+}
+
+#[tokio::test]
+async fn copies_of_every_update_change_nothing_more() {
+    let world = World::start();
+    world.storage().await;
+    let beats = async {
+        loop {
+            world.beat_all().await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let work = async {
+        let mut sent = Sent {
+            world: &world,
+            all: Vec::new(),
+            kinds: BTreeSet::new(),
+        };
+        let open = || Update::OpenSession {
+            label: String::new(),
+            token: None,
+        };
+        let MetaResponse::SessionOpened { session, .. } = sent.send(CLIENT, open()).await else {
+            panic!("no session")
+        };
+        assert_eq!(world.shared.state.sessions().unwrap().len(), 1);
+        let mkdir = NamespaceOp::Mkdir {
+            parent: InodeId::ROOT,
+            name: name("d"),
+            mode: 0o777.into(),
+        };
+        let NamespaceChange::Entry { attributes, .. } = world.change(session, 1, mkdir).await else {
+            panic!("no directory")
+        };
+        let inode = attributes.inode;
+        Box::pin(sent.settings(inode)).await;
+        Box::pin(sent.users(inode)).await;
+        let (volume, owner) = (VolumeId(1), Owner { uid: 0, gid: 0 });
+        sent.send(
+            CLIENT,
+            Update::Allow(AllowanceRequest {
+                session,
+                volume,
+                owner,
+                file: None,
+                needed: 0,
+                wanted: 0,
+            }),
+        )
+        .await;
+        let (conflict, how) = (ConflictId(1), Resolution::Current);
+        sent.send(
+            ADMIN,
+            Update::ResolveConflict {
+                inode,
+                conflict,
+                how,
+                by: String::new(),
+            },
+        )
+        .await;
+        sent.done(Update::EmptyTrash(Vec::new())).await;
+        sent.send(
+            NodeName::new(Role::Keys, 1),
+            Update::RecordKeyEvent {
+                asker: ADMIN,
+                event: KeyEvent::Rotate(volume),
+            },
+        )
+        .await;
+        sent.done(Update::EvictSession(session)).await;
+        sent.done(Update::Revoke(CLIENT)).await;
+        // As if the host had joined again.
+        sent.send(CLIENT, open()).await;
+        assert_eq!(sent.kinds, (0..18).collect());
+
+        sent.repeat_all().await;
+    };
+    tokio::select! { () = Box::pin(work) => {} () = beats => {} }
+    world.stop().await;
+}

@@ -1,0 +1,69 @@
+//! Dispatches the requests that take effect once. Each handler gets a [`Requester`], and proposes
+//! its change through that. Whatever else it does must be harmless for a late copy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::meta::{MetaResponse, Once, Update, UpdateId};
+use dfs_common::{NodeName, Result};
+use dfs_namespace::command::{CommandKind, HealthCommand, KeyCommand};
+use tracing::info;
+
+use super::shared::Shared;
+use super::{certificates, chains, conflicts, servers, sessions, tokens, trash, users, volumes};
+
+/// The sender of a request, and the id that all its copies have.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Requester {
+    pub(super) name: NodeName,
+    pub(super) id: UpdateId,
+}
+
+impl Requester {
+    pub(super) fn once(self, command: CommandKind) -> CommandKind {
+        CommandKind::Once {
+            id: self.id,
+            asker: self.name,
+            command: Box::new(command),
+        }
+    }
+}
+
+pub(super) async fn answer(
+    shared: &Arc<Shared>,
+    peer: NodeName,
+    Once { id, what }: Once<Update>,
+    time: Duration,
+) -> Result<MetaResponse> {
+    let by = Requester { name: peer, id };
+    let command = match what {
+        Update::OpenSession { label, token } => return sessions::open(shared, by, label, token, time).await,
+        Update::Allow(request) => return volumes::allow(shared, by, request, time).await,
+        Update::IssueToken { request, within } => return tokens::issue(shared, by, request, within, time).await,
+        Update::RevokeToken(token) => return tokens::revoke(shared, by, token, time).await,
+        Update::MoveServer { server, place } => return servers::move_server(shared, by, (server, place), time).await,
+        Update::EvictSession(session) => return sessions::evict(shared, by, session, time).await,
+        Update::SetVolume { directory, change } => return volumes::set(shared, by, (directory, change), time).await,
+        Update::ChangePrincipals(change) => return users::change(shared, by, change, time).await,
+        Update::Revoke(name) => return certificates::revoke(shared, by, name, time).await,
+        Update::Administer { node, action } => return chains::administer(shared, by, (node, action), time).await,
+        Update::RecordKeyEvent { asker, event } => {
+            let command = Requester { name: asker, id }.once(CommandKind::Keys(KeyCommand::Record(event)));
+            return shared.administer(command, time).await;
+        }
+        Update::EmptyTrash(entries) => return trash::empty(shared, by, entries, time).await,
+        Update::ResolveConflict {
+            inode,
+            conflict,
+            how,
+            by: person,
+        } => conflicts::resolution((inode, conflict), how, person)?,
+        Update::PauseResyncs(paused) => CommandKind::PauseResyncs(paused),
+        Update::SetWriteFloor(level) => CommandKind::SetWriteFloor(level),
+        Update::Mute { code, seconds } => CommandKind::Health(HealthCommand::Mute { code, seconds }),
+        Update::SetAudit(settings) => CommandKind::SetAudit(settings),
+        Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
+    };
+    info!(%peer, ?command, "an administrator's command");
+    shared.administer(by.once(command), time).await
+}
