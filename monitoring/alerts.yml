@@ -223,6 +223,14 @@ groups:
         annotations:
           summary: "{{ $value }} key servers cannot use their HSM or other wrapper"
           description: "They cannot open the master key after a restart. Next: dfs keys status."
+      - alert: DfsNoKeyBackup
+        expr: dfs_keys_backed_up == 0
+        for: 1h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The keys have no backup"
+          description: "If the key servers are lost, all files are lost. Next: dfs keys backup --automatic DIR."
       - alert: DfsKeyBackupStale
         expr: dfs_volumes_without_key_backup > 0
         for: 15m

@@ -231,3 +231,19 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 45m
+
+  - name: no backup of the keys
+    interval: 1m
+    input_series:
+      - series: dfs_keys_backed_up{cluster="c", node="meta-1"}
+        values: 0x70 1x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - labels: '{alertname="DfsNoKeyBackup"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 75m

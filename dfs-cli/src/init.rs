@@ -88,7 +88,7 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
     ));
     output::line("Keep ca/ and root.key safe: anybody who has them can make credentials, and nobody can without them.");
     if has_keys {
-        output::line("No file can be read without the key servers' data; see docs/KEYS.md for backups.");
+        output::line("No file can be read without the key servers' data. Back it up: dfs keys backup --automatic DIR");
     }
     Ok(Code::Ok)
 }

@@ -1,18 +1,21 @@
 //! `dfs lease`: lists the mounts that may use a file or directory without asking.
 
 use std::collections::BTreeMap;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use std::path::Path;
-
+use dfs_client::AdminClient;
 use dfs_common::SessionId;
 use dfs_common::wire::lease::LeaseKind;
 use serde::Serialize;
 
 use crate::args::{ClusterArgs, LeaseVerb};
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::output::{self, Table};
 use crate::place::{Place, Use};
 use crate::runtime::block_on;
+use crate::{config, running};
 
 #[derive(Debug, Serialize)]
 struct View {
@@ -28,10 +31,34 @@ pub(crate) fn run(verb: &LeaseVerb) -> Outcome {
     output::print(arguments.show.output, &views, || print(&views))
 }
 
+/// A mount that hangs is the usual reason to look for leases.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// A connection, and the path for it.
+async fn connect(place: &Place, cluster: &ClusterArgs) -> Outcome<(AdminClient, PathBuf)> {
+    if place.answers_within(PATIENCE) {
+        return Ok((
+            place.connect(cluster, Use::Read).await?.client,
+            place.relative().to_owned(),
+        ));
+    }
+    // Only the mount itself knows where a token makes it begin.
+    let from_root = running::serving(&place.mount)?.filter(|process| !process.has_token);
+    let path = from_root.and_then(|_| place.mount.within(&place.path)).ok_or_else(|| {
+        let mount = place.mount.mount_point.display();
+        Failure::new(format!("{mount} does not answer; name the same file on another mount"))
+    })?;
+    Ok((
+        config::find(&place.cluster_arguments(cluster)?)?
+            .connect_admin()
+            .await?,
+        path,
+    ))
+}
+
 async fn find(path: &Path, cluster: &ClusterArgs) -> Outcome<Vec<View>> {
-    let place = Place::unseen(path)?;
-    let client = place.connect(cluster, Use::Read).await?.client;
-    let leases = client.leases(place.bytes()).await?;
+    let (client, path) = connect(&Place::unseen(path)?, cluster).await?;
+    let leases = client.leases(path.as_os_str().as_bytes()).await?;
     let sessions = client.sessions().await?.into_iter();
     let mounts: BTreeMap<SessionId, String> = sessions.map(|found| (found.session, found.label)).collect();
     client.close().await;

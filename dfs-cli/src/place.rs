@@ -9,6 +9,9 @@ use std::fs::{self, FileType};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
 
 use dfs_client::AdminClient;
 use dfs_common::policy::MOUNT_ATTRIBUTE;
@@ -161,6 +164,31 @@ impl Place {
         Ok(shown(&self.mount.mount_point)?.cluster)
     }
 
+    /// Arguments that name the mount's cluster, found without asking the mount.
+    pub(crate) fn cluster_arguments(&self, given: &ClusterArgs) -> Outcome<ClusterArgs> {
+        let id_of = |loaded: Outcome<Loaded>| loaded.ok()?.config.cluster_id().ok();
+        let own = id_of(config::read(Path::new(&self.mount.source)));
+        match &given.cluster {
+            _ if own.is_none() || own == id_of(config::find(given)) => Ok(given.clone()),
+            Some(file) => config::find(given).and(Err(self.of_another_cluster(file))),
+            None => Ok(ClusterArgs {
+                cluster: Some(self.mount.source.clone().into()),
+            }),
+        }
+    }
+
+    fn of_another_cluster(&self, file: &Path) -> Failure {
+        let (named, file) = (self.path.display(), file.display());
+        Failure::usage(format!("{named} is on a mount of another cluster than that of {file}"))
+    }
+
+    /// Whether its mount answers in this time.
+    pub(crate) fn answers_within(&self, time: Duration) -> bool {
+        let (mount_point, (answered, answer)) = (self.mount.mount_point.clone(), mpsc::channel());
+        thread::spawn(move || answered.send(shown(&mount_point).is_ok()));
+        answer.recv_timeout(time) == Ok(true)
+    }
+
     /// The mount points below it.
     pub(crate) fn mounts_below(&self) -> Outcome<BTreeSet<PathBuf>> {
         let all = mounts::mounted().map_err(failed(&self.path))?.into_iter();
@@ -226,10 +254,7 @@ impl Place {
             config::find(arguments)?
         };
         if loaded.config.cluster_id()? != mount.cluster {
-            let file = loaded.path.display();
-            return Err(Failure::usage(format!(
-                "{named} is on a mount of another cluster than that of {file}"
-            )));
+            return Err(self.of_another_cluster(&loaded.path));
         }
         let is_holder = |holder: &str| {
             loaded

@@ -24,6 +24,7 @@ pub(crate) struct Running {
     pub(crate) config: Option<PathBuf>,
     /// `None`: it is a server.
     pub(crate) mount_point: Option<PathBuf>,
+    pub(crate) has_token: bool,
     /// `None`: it logs to stderr.
     pub(crate) log: Option<PathBuf>,
     /// Where it exports its metrics.
@@ -82,6 +83,7 @@ fn parse(process: Process, words: &[String], directory: &Path) -> Option<Running
         return None;
     }
     let cli = Cli::try_parse_from(words).ok()?;
+    let has_token = matches!(&cli.verb, Verb::Mount(mount) if mount.token.is_some());
     let (config, mount_point, metrics) = match cli.verb {
         Verb::Mount(mount) if mount.foreground => {
             let metrics = mounting::metrics_address(&mount).ok()?;
@@ -107,6 +109,7 @@ fn parse(process: Process, words: &[String], directory: &Path) -> Option<Running
         metrics: metrics.or_else(configured),
         config,
         mount_point: at(mount_point),
+        has_token,
         log: at(cli.log.file),
     })
 }

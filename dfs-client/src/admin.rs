@@ -143,8 +143,8 @@ impl AdminClient {
         })
     }
 
-    /// The same connection, with paths that begin at the directory `top`. With a token, it may do in
-    /// the namespace only what that allows.
+    /// The same connection, with paths that begin at the directory `top`. With a token, it may do
+    /// in the namespace only what that allows.
     #[must_use]
     pub fn below(self, top: InodeId, token: Option<String>) -> Self {
         Self { top, token, ..self }

@@ -1,7 +1,7 @@
 //! Encodes values to bytes and back: bincode 2 with serde, little-endian, fixed-width integers.
 //! Sizes are checked before anything is allocated.
 
-use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
+use bincode::config::{Configuration, Fixint, LittleEndian};
 use bincode::error::{DecodeError, EncodeError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,21 +9,18 @@ use serde::de::DeserializeOwned;
 use crate::error::{ErrorCode, Reason, Result};
 use crate::units::MAX_HEADER_SIZE_BYTES;
 
-type Config = Configuration<LittleEndian, Fixint, Limit<MAX_HEADER_SIZE_BYTES>>;
-
-const CONFIG: Config = bincode::config::standard()
+const CONFIG: Configuration<LittleEndian, Fixint> = bincode::config::standard()
     .with_little_endian()
-    .with_fixed_int_encoding()
-    .with_limit::<MAX_HEADER_SIZE_BYTES>();
+    .with_fixed_int_encoding();
 
 #[derive(Debug, thiserror::Error)]
 enum BadMessage {
     #[error("a message cannot be encoded: {0}")]
     NotEncoded(EncodeError),
-    #[error("a message of {0} bytes is over the limit of {MAX_HEADER_SIZE_BYTES}")]
-    TooLongToSend(usize),
-    #[error("{0} bytes are over the limit of {MAX_HEADER_SIZE_BYTES}")]
-    TooLongToRead(usize),
+    #[error("a message of {0} bytes is over the limit of {1}")]
+    TooLongToSend(usize, usize),
+    #[error("{0} bytes are over the limit of {1}")]
+    TooLongToRead(usize, usize),
     #[error("the bytes are not a message of this kind: {0}")]
     NotDecoded(DecodeError),
     #[error("{0} bytes after the end of a message")]
@@ -39,15 +36,14 @@ impl Reason for BadMessage {
 /// # Errors
 /// `BadMessage` when the encoded value exceeds [`MAX_HEADER_SIZE_BYTES`].
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
-    let bytes = bincode::serde::encode_to_vec(
-        value,
-        bincode::config::standard()
-            .with_little_endian()
-            .with_fixed_int_encoding(),
-    )
-    .map_err(BadMessage::NotEncoded)?;
-    if bytes.len() > MAX_HEADER_SIZE_BYTES {
-        return Err(BadMessage::TooLongToSend(bytes.len()).into());
+    encode_within::<MAX_HEADER_SIZE_BYTES, T>(value)
+}
+
+/// [`encode`] for what is not sent as one message.
+pub fn encode_within<const LIMIT: usize, T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
+    let bytes = bincode::serde::encode_to_vec(value, CONFIG).map_err(BadMessage::NotEncoded)?;
+    if bytes.len() > LIMIT {
+        return Err(BadMessage::TooLongToSend(bytes.len(), LIMIT).into());
     }
     Ok(bytes)
 }
@@ -58,10 +54,16 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
 /// `BadMessage` when the bytes are not a valid value, are too long, have bytes left over, or claim
 /// lengths over the limit.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
-    if bytes.len() > MAX_HEADER_SIZE_BYTES {
-        return Err(BadMessage::TooLongToRead(bytes.len()).into());
+    decode_within::<MAX_HEADER_SIZE_BYTES, T>(bytes)
+}
+
+/// [`decode`] for what is not sent as one message.
+pub fn decode_within<const LIMIT: usize, T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    if bytes.len() > LIMIT {
+        return Err(BadMessage::TooLongToRead(bytes.len(), LIMIT).into());
     }
-    let (value, used) = bincode::serde::decode_from_slice(bytes, CONFIG).map_err(BadMessage::NotDecoded)?;
+    let config = CONFIG.with_limit::<LIMIT>();
+    let (value, used) = bincode::serde::decode_from_slice(bytes, config).map_err(BadMessage::NotDecoded)?;
     if used != bytes.len() {
         return Err(BadMessage::BytesLeftOver(bytes.len() - used).into());
     }

@@ -73,8 +73,10 @@ mod tests {
             let time = TrashTime { seconds };
             assert_eq!((text.parse(), time.to_string()), (Ok(time), text.to_owned()));
         }
-        assert_eq!("24h".parse::<TrashTime>().unwrap().to_string(), "1d");
-        for bad in ["", "7", "d", "-1d", "1w", "99999999d", "7 d"] {
+        for (typed, shown) in [("24h", "1d"), ("1w", "7d"), ("7 d", "7d")] {
+            assert_eq!(typed.parse::<TrashTime>().unwrap().to_string(), shown);
+        }
+        for bad in ["", "7", "d", "-1d", "1x", "99999999d"] {
             assert!(bad.parse::<TrashTime>().is_err(), "{bad}");
         }
     }

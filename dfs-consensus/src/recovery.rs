@@ -70,7 +70,7 @@ pub(super) fn recover(options: &RaftOptions, machine: Arc<dyn StateMachine>) -> 
 pub fn reset_for_rebuild(directory: &Path) -> Result<(), ConsensusError> {
     joining::mark(directory)?;
     let log = directory.join("log");
-    let vote = std::fs::read(log.join("vote")).ok();
+    let vote = dfs_disk::directory::read_small(&log.join("vote")).ok();
     for name in ["log", "snapshots"] {
         let from = directory.join(name);
         if !from.exists() {

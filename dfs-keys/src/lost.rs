@@ -67,6 +67,17 @@ impl KeyService {
         let (vault, _) = self.opened().await?;
         let mut doubted = BTreeMap::new();
         for (&id, &range) in &ranges {
+            // Up to format 16, the metadata group did not note what was handed out.
+            if let Some(version) = vault
+                .volumes
+                .get(&id)
+                .map(Volume::current)
+                .filter(|&it| it > range.highest)
+            {
+                self.metadata
+                    .ask(KeyServerRequest::Issued { volume: id, version })
+                    .await?;
+            }
             let mut versions = missing(&vault, id, range);
             // A volume without any key waits for an administrator, who may still find the disks.
             if !versions.is_empty() && vault.volumes.contains_key(&id) {
@@ -98,7 +109,6 @@ impl KeyService {
                         self.propose(&vault.command(Change::Lost(id, BTreeSet::new()))).await?;
                     }
                 }
-                0 => {}
                 files => drop(found.insert(id, Some(files))),
             }
         }

@@ -44,7 +44,8 @@ struct Known {
     /// The present wrapper has wrapped or opened these since the start.
     wrapped: BTreeSet<MasterId>,
     fault: Option<String>,
-    /// The wrapper has no key of a lower generation, not even one whose file is lost.
+    /// The wrapper has no key that a destruction up to this generation has ended, not even one
+    /// whose file is lost.
     swept_below: u64,
 }
 
@@ -199,7 +200,10 @@ impl Masters {
 
     /// Destroys the keys that `present` has replaced, and those that lost against it. Keys of later
     /// generations stay, because one of them may be committed already.
-    pub(crate) async fn destroy_others(self: &Arc<Self>, present: MasterId) -> Result<()> {
+    ///
+    /// Keys in the wrapper that no file names go only below `destruction`, the generation that the
+    /// last destruction began. A restore begins one too, and may be a drill on the live servers' HSM.
+    pub(crate) async fn destroy_others(self: &Arc<Self>, present: MasterId, destruction: u64) -> Result<()> {
         let is_old = move |id: &MasterId| *id != present && id.generation <= present.generation;
         let old: Vec<MasterFile> = {
             let mut known = self.known.lock();
@@ -224,8 +228,8 @@ impl Masters {
                 this.known.lock().files.remove(&id);
                 info!(master = %id, "a master key is destroyed");
             }
-            this.sweep(&this.wrapper, present.generation)?;
-            this.sweep(&this.default_wrapper, present.generation)?;
+            this.sweep(&this.wrapper, destruction)?;
+            this.sweep(&this.default_wrapper, destruction)?;
             this.known.lock().swept_below = present.generation;
             Ok(())
         })
@@ -299,8 +303,11 @@ mod tests {
         }
         // As after the loss of a disk.
         fs::remove_file(masters.path(ids[0])).unwrap();
+        open("restored").destroy_others(ids[3], 0).await.unwrap();
+        let untouched = open("backup");
+        untouched.load(ids[0]).await.unwrap();
         let masters = open("data");
-        masters.destroy_others(ids[2]).await.unwrap();
+        masters.destroy_others(ids[2], 2).await.unwrap();
         for masters in [masters, open("data"), open("backup")] {
             for (at, &id) in ids.iter().enumerate() {
                 let _ = masters.load(id).await;

@@ -254,7 +254,7 @@ impl Discovered {
             AuthType::BasicAuth
         };
         let client = self.client(secret_by).set_token_uri(url);
-        // The guest does the waiting. So the library's clock passes its deadline at the first pause.
+        // The guest does the waiting, so the library's clock runs out at the first pause.
         let pause = OnceLock::<Duration>::new();
         let clock = || (SystemTime::UNIX_EPOCH + pause.get().copied().unwrap_or_default()).into();
         let http = |request| {

@@ -13,6 +13,7 @@ use dfs_consensus::room::Room;
 use dfs_consensus::{ConsensusStatus, Replaced, ServiceReport};
 use dfs_net::{BootInstant, wall_clock};
 use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
 use tracing::{debug, warn};
 
 use crate::error::KeyError;
@@ -20,6 +21,10 @@ use crate::service::{KeyService, RECORD_WAIT};
 
 /// A server that has only died counts as down before this time is over.
 const UNREACHED_AFTER: Duration = Duration::from_secs(6);
+
+/// After this long without an answer, a server elects nobody unless all others agree. The metadata
+/// leader waits longer before it replaces a server without this one's confirmation.
+const OUT_OF_TOUCH_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) struct Reporter {
@@ -62,10 +67,17 @@ impl Reporter {
 
 pub(crate) async fn run(service: Arc<KeyService>) {
     let mut leadership = service.consensus.leadership();
-    let mut is_refused = false;
+    let (mut is_refused, mut heard) = (false, Instant::now());
     loop {
-        match service.check_in().await {
-            Ok(()) => is_refused = false,
+        let (began, mut call) = (Instant::now(), std::pin::pin!(service.check_in()));
+        let outcome = if let Ok(outcome) = timeout_at(heard + OUT_OF_TOUCH_AFTER, &mut call).await {
+            outcome
+        } else {
+            *service.reporter.committed.lock() = LogMark::UNKNOWN;
+            call.await
+        };
+        match outcome {
+            Ok(()) => (is_refused, heard) = (false, began),
             Err(error) if error.code == ErrorCode::Unauthorized && !is_refused => {
                 is_refused = true;
                 warn!(%error, "the metadata leader refuses this server");

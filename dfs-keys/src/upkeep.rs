@@ -74,7 +74,8 @@ impl KeyService {
     }
 
     async fn tend_master(&self) -> Result<()> {
-        let Some(master) = self.known().master else {
+        let vault = self.known();
+        let Some(master) = vault.master else {
             if self.leads() && !self.import_seed().await? {
                 self.rekey(None, UpdateId::fresh()).await?;
             }
@@ -95,7 +96,9 @@ impl KeyService {
                 None => loaded.and(Err(KeyError::NoMaster.into())),
             };
         }
-        stored.and(self.masters.destroy_others(master.id).await)?;
+        let destructions = vault.volumes.values().filter_map(|volume| volume.destroyed.as_ref());
+        let destruction = destructions.map(|it| it.generation).max().unwrap_or(0);
+        stored.and(self.masters.destroy_others(master.id, destruction).await)?;
         self.backups.erase_seed()
     }
 

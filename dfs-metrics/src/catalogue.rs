@@ -230,6 +230,8 @@ singles! {
             "1 if a key server hands out keys. Only at the leader.";
         KeyWrappersFailed = "dfs_key_wrappers_failed", None, Gauge, META,
             "Key servers that cannot use their HSM or other wrapper. Only at the leader.";
+        KeysBackedUp = "dfs_keys_backed_up", None, Gauge, META,
+            "1 if the keys have any backup. Only at the leader.";
         VolumesWithoutKeyBackup = "dfs_volumes_without_key_backup", None, Gauge, META,
             "Volumes whose present key is in no backup, although there are backups. Only at the leader.";
         FilesWithoutKey = "dfs_files_without_key", None, Gauge, META,

@@ -63,7 +63,9 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         C::NodeLockedOut => is_unheard || (is_down && led_ms < MOUNTS_HEARD_MS),
         C::RemovedFilesOpen => status.orphans > 0 && led_ms < KEEPERS_SEEN_MS,
         C::KeysLost => !reports.any(|report| report.serves && report.lost.is_some()),
-        C::KeysUnavailable | C::KeyServiceSoft | C::NoCustodians | C::KeyBackupStale | C::NoKeyBackup => {
+        C::KeyBackupStale if server.is_some() => is_unheard || is_down,
+        C::KeyServiceSoft => reports.count() < status.key_addresses.len(),
+        C::KeysUnavailable | C::NoCustodians | C::KeyBackupStale | C::NoKeyBackup => {
             !reports.any(|report| report.serves)
         }
         // The leader knows these from the replicated state, or from its own decisions.

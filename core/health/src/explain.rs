@@ -426,8 +426,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         "The audit trail holds fewer days than it should",
         [
             "The trail has reached its size, and its oldest record is younger than `dfs audit settings --days`.",
-            "Older events cannot be searched, unless they were exported.",
-            "Raise `dfs audit settings --keep`, or run `dfs audit export` regularly and lower `--days`. `dfs \
+            "Older events cannot be searched, unless they were archived.",
+            "Raise `dfs audit settings --keep`, or run `dfs audit archive` regularly and lower `--days`. `dfs \
              audit search` shows what fills the trail.",
         ],
     ),

@@ -316,7 +316,7 @@ impl Findings {
                     "the audit trail reaches back only {}, and should hold {wanted_days} days",
                     readable_seconds(seconds)
                 ),
-                "keep more (dfs audit settings --keep SIZE), or export it regularly and lower --days",
+                "keep more (dfs audit settings --keep SIZE), or run dfs audit archive regularly and lower --days",
             );
         }
         for keeper in &status.keepers {

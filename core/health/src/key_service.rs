@@ -97,16 +97,21 @@ impl Findings {
 
     fn keys(&mut self, leader: &KeyReport) {
         for (volume, files) in leader.lost.iter().flatten() {
-            let files = files.map_or_else(
-                || "files, which are still being counted,".to_owned(),
-                |count| format!("{count} files"),
-            );
-            self.add(
-                HealthCode::KeysLost,
-                &format!("volume {volume}"),
-                format!("volume {volume} has {files} whose key no key server has"),
-                "restore a later backup (dfs keys restore), or remove those files; dfs verify PATH names them",
-            );
+            let later = "restore a later backup (dfs keys restore)";
+            let of_files = |files: &str| {
+                let remedy = format!("{later}, or remove those files; dfs verify PATH names them");
+                (format!("has {files} whose key no key server has"), remedy)
+            };
+            let (detail, remedy) = match files {
+                None => of_files("files, which are still being counted,"),
+                Some(0) => (
+                    "has no key on any key server, so it takes no files".to_owned(),
+                    format!("give it a new key: dfs keys rotate {volume}"),
+                ),
+                Some(count) => of_files(&format!("{count} files")),
+            };
+            let subject = format!("volume {volume}");
+            self.add(HealthCode::KeysLost, &subject, format!("{subject} {detail}"), remedy);
         }
         let backups = &leader.backups;
         if backups.last.is_none() && !backups.is_automatic {

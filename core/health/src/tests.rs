@@ -256,6 +256,7 @@ fn a_finding_stays_until_a_report_disproves_it() {
         assert!(carried(down.clone(), code, 60_000), "{code} while its server is down");
         assert!(!carried(reported.clone(), code, 100), "{code} after a report");
     }
+    assert!(carried(reported, C::KeyServiceSoft, 60_000), "two servers are silent");
     assert!(carried(healthy(), C::ClockSkew, 100) && !carried(healthy(), C::ClockSkew, 60_000));
 }
 

@@ -98,6 +98,9 @@ pub(crate) struct RestoreArgs {
     /// Data directory of each; `{}` becomes its name [default: data beside its node.toml]
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<String>,
+    /// Make no key servers, because they still run; bring back only what administers the cluster
+    #[arg(long, conflicts_with_all = ["keys", "data", "rehearse"])]
+    pub(crate) no_servers: bool,
     /// Only check that the backup opens, and show what it has
     #[arg(long)]
     pub(crate) rehearse: bool,

@@ -133,11 +133,12 @@ mod tests {
             ("20G", 20 << 30),
             ("4TiB", 4 << 40),
             ("3KB", 3 << 10),
+            ("1.5G", 3 << 29),
         ] {
             assert_eq!(size(text), Ok(Limit(Some(bytes))), "{text}");
         }
         assert_eq!(size("none"), Ok(Limit(None)));
-        for bad in ["", "G", "-1G", "1.5G", "20X", "5GG", "99999999999T"] {
+        for bad in ["", "G", "-1G", "1.5.0G", "20X", "5GG", "99999999999T"] {
             assert!(size(bad).is_err(), "{bad}");
         }
     }

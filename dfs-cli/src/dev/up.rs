@@ -4,7 +4,7 @@
 //! later, it stops what it has started.
 
 use std::fs;
-use std::io;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -228,9 +228,18 @@ impl Started {
     }
 }
 
+/// A log may be of any length.
+fn end_of(log: &Path) -> io::Result<Vec<u8>> {
+    const BYTES: u64 = 64 << 10;
+    let (mut file, mut end) = (fs::File::open(log)?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(BYTES)))?;
+    file.take(BYTES).read_to_end(&mut end)?;
+    Ok(end)
+}
+
 fn node_failed(cluster: &DevCluster, name: &str, what: &str) -> Failure {
     let path = cluster.log_file(name);
-    let text = fs::read(&path).unwrap_or_default();
+    let text = end_of(&path).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<_> = text.lines().collect();
     let tail = &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..];

@@ -20,6 +20,7 @@ use crate::{config, files};
 
 /// Runs that are remembered for a target. Copies of older ones need `--overwrite`.
 const RUNS_MAX: usize = 10_000;
+const RECORD_MAX_BYTES: u64 = 4 << 20;
 
 /// Seconds and nanoseconds by the cluster's clock.
 type Time = (i64, i64);
@@ -57,8 +58,10 @@ impl Claim {
         let devices = mounts.iter().filter_map(device_of).chain([found.dev()]);
         // A cluster never reuses an inode's number.
         let record = cluster.map(|cluster| files::state_directory().join(format!("imports/{cluster}-{inode}.json")));
-        let recorded = record.as_ref().and_then(|record| fs::read(record).ok());
-        let mut runs: Vec<Run> = serde_json::from_slice(&recorded.unwrap_or_default()).unwrap_or_default();
+        let recorded = record
+            .as_ref()
+            .and_then(|record| dfs_crypto::file::read_text(record, RECORD_MAX_BYTES).ok());
+        let mut runs: Vec<Run> = serde_json::from_str(&recorded.unwrap_or_default()).unwrap_or_default();
         runs.drain(..runs.len().saturating_sub(RUNS_MAX));
         match now(&directory) {
             Some(began) => runs.push(Run {

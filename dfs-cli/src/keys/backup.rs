@@ -116,7 +116,8 @@ async fn write(client: &AdminClient, loaded: &Loaded, file: &Path, arguments: &B
     let is_empty = file
         .metadata()
         .map_or(true, |found| found.is_file() && found.len() == 0);
-    if !is_empty && !Backup::read(file).is_ok_and(|old| old.header.cluster == cluster) {
+    let old = Backup::read(file).ok().map(|old| old.header);
+    if !is_empty && old.as_ref().is_none_or(|old| old.cluster != cluster) {
         return Err(Failure::usage(format!(
             "{} exists, and is no backup of this cluster; name a new file",
             file.display()
@@ -127,6 +128,12 @@ async fn write(client: &AdminClient, loaded: &Loaded, file: &Path, arguments: &B
         .await
         .map_err(Failure::plain)?;
     let header = Backup::parse(&bytes).map_err(Failure::plain)?.header;
+    if old.is_some_and(|old| old.has_more_than(&header)) {
+        return Err(Failure::usage(format!(
+            "{} has keys that the key servers have lost; keep it, and name a new file",
+            file.display()
+        )));
+    }
     dfs_crypto::file::replace(file, &bytes).with_context(|| format!("cannot write {}", file.display()))?;
     let (volumes, at) = (header.covers.len(), header.at);
     let record = BackupRecord {

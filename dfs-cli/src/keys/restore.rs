@@ -7,7 +7,7 @@ use anyhow::Context;
 use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer};
 use dfs_common::wire::members::Addresses;
 use dfs_common::{CertificateIssue, MetaId, NodeName, Role};
-use dfs_crypto::{Keyring, Recipient, RootKey, passphrase};
+use dfs_crypto::{CertificateAuthority, Keyring, Recipient, RootKey, passphrase};
 use dfs_keys::backup::{Backup, Contents};
 
 use crate::args::RestoreArgs;
@@ -52,6 +52,7 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
         return Ok(Code::Ok);
     };
 
+    check_authority(&directory, &contents)?;
     let mut cluster = known.clone().unwrap_or_else(|| cluster_file(&backup, &contents));
     for member in &moves {
         let server = cluster.keys.iter_mut().find(|server| server.id == member.id);
@@ -70,14 +71,10 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
         }
     }
     write_administration(&directory, &cluster, &contents, root.as_ref())?;
-    // The servers replace an automatic backup by themselves.
-    let is_automatic = contents.automatic().is_some()
-        && file.extension().is_some_and(|it| it == "backup")
-        && file
-            .file_name()
-            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"keys-"));
-    let place = (!is_automatic).then(|| super::backup::place_of(&file)).transpose()?;
-    for (id, address) in cluster.key_addresses() {
+    let place = (!is_automatic(&file, &contents))
+        .then(|| super::backup::place_of(&file))
+        .transpose()?;
+    for (id, address) in cluster.key_addresses().filter(|_| !arguments.no_servers) {
         let name = NodeName::new(Role::Keys, id.0);
         let member = (name, issue_of(&contents, id), address);
         let data = Some(arguments.data.as_deref().unwrap_or("data"));
@@ -91,8 +88,39 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
     if known.is_none() {
         config::write(&directory.join(CLUSTER_FILE), &cluster)?;
     }
-    print_steps(&directory, &contents);
+    if arguments.no_servers {
+        output::line(&format!("{} administers the cluster again.", directory.display()));
+    } else {
+        print_steps(&directory, &contents);
+    }
     Ok(Code::Ok)
+}
+
+/// Whether the servers will replace this file by themselves.
+fn is_automatic(file: &Path, contents: &Contents) -> bool {
+    let name = file.file_name().unwrap_or_default().as_encoded_bytes();
+    contents.automatic().is_some() && name.starts_with(b"keys-") && name.ends_with(b".backup")
+}
+
+/// Anybody can seal a backup, but only a key server can put the authority's key into it. The
+/// directory's authority would certify servers with whatever keys a forged backup has.
+fn check_authority(directory: &Path, contents: &Contents) -> Outcome<()> {
+    if init::authority(directory).is_err() {
+        return Ok(());
+    }
+    let key = contents.authority()?.expose_key();
+    let entries = std::fs::read_dir(directory)?.flatten();
+    let mut authorities = entries
+        .filter(|entry| entry.file_name() == "ca" || entry.file_name().as_encoded_bytes().starts_with(b"ca.replaced-"))
+        .filter_map(|entry| CertificateAuthority::load(&entry.path()).ok());
+    if authorities.any(|authority| authority.expose_key() == key) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "the backup has an authority that {} has never had: it is forged, or later than that directory; if it is \
+         later, restore it into a new directory",
+        directory.display()
+    )))
 }
 
 fn print_steps(directory: &Path, contents: &Contents) {

@@ -149,9 +149,12 @@ async fn backups_with(client: &AdminClient, volume: VolumeId, versions: &BTreeSe
         .files
         .into_iter();
     let files = files.filter(|file| {
-        file.covers
-            .get(&volume)
-            .is_some_and(|last| Some(last) >= versions.first())
+        // Of former automatic backups, only one server's file is known.
+        file.place.starts_with("keys:")
+            || file
+                .covers
+                .get(&volume)
+                .is_some_and(|last| Some(last) >= versions.first())
     });
     Ok(files
         .map(|file| format!("{} of {}", file.place, output::utc(file.at)))

@@ -57,7 +57,12 @@ pub(super) async fn volume_paths(client: &AdminClient) -> Outcome<BTreeMap<Volum
 pub(super) async fn find_volume(name: &str, cluster: &ClusterArgs, wanted: Use) -> Outcome<(AdminClient, VolumeId)> {
     let is_id = name.bytes().all(|byte| byte.is_ascii_digit());
     let path = crate::files::expand(name.into());
-    if let Some(place) = Place::of_directory(&path).ok().filter(|_| !is_id) {
+    if let Ok(place) = Place::of_directory(&path) {
+        if is_id {
+            return Err(Failure::usage(format!(
+                "{name} is a directory here, and may be a volume's id; write ./{name}, or give the id from elsewhere"
+            )));
+        }
         let cluster = place.connect(cluster, wanted).await?;
         let (found, volumes) = (cluster.attributes(&place).await?, cluster.client.volumes().await?);
         let refused = |why: &str| Failure::usage(format!("{name} {why}; name the volume's id, from: dfs keys list"));

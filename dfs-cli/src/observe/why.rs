@@ -51,11 +51,14 @@ fn has_failed(span: &Span) -> bool {
 pub(crate) fn run(arguments: &WhyArgs) -> Outcome {
     let id: Option<TraceId> = arguments.what.as_ref().and_then(|what| what.to_str()?.parse().ok());
     let path = arguments.what.as_deref().filter(|_| id.is_none());
-    let path = path
-        .map(|path| Place::unseen(path).map(|place| place.path))
-        .transpose()?;
+    let place = path.map(Place::unseen).transpose()?;
+    let given = &arguments.show.cluster;
+    let cluster = place
+        .as_ref()
+        .map_or_else(|| Ok(given.clone()), |place| place.cluster_arguments(given))?;
+    let path = place.map(|place| place.path);
     block_on(async {
-        let mut sources = Sources::find(&arguments.show.cluster).await?;
+        let mut sources = Sources::find(&cluster).await?;
         // First, because looking at the path makes requests too.
         let all = sources.spans(id).await;
         let requests = all.iter().filter(|(_, span)| span.kind == SpanKind::Request);

@@ -29,11 +29,13 @@ pub(super) async fn run(path: &Path, id: Option<u64>, to: Option<&Path>, cluster
     if target.mount != place.mount {
         return Err(Failure::usage(format!("{} is on another mount", target.path.display())));
     }
+    let is_plain = id.is_none() && to.is_none();
+    let stands = is_plain && existing_directory(&cluster.client, place.relative()).await.is_some();
     let chosen = match trash.find(place.relative(), id.map(InodeId)) {
-        Some(entry) => [(target.relative().to_owned(), entry)].into(),
+        Some(entry) if !stands || entry.kind != FileKind::Directory => [(target.relative().to_owned(), entry)].into(),
         // The directory itself is still there, or has been made again.
-        None if id.is_none() && to.is_none() => trash.last_below(place.relative()),
-        None => BTreeMap::new(),
+        _ if is_plain => trash.last_below(place.relative()),
+        _ => BTreeMap::new(),
     };
     if chosen.is_empty() {
         let mount = place.mount.mount_point.display();
@@ -47,7 +49,8 @@ pub(super) async fn run(path: &Path, id: Option<u64>, to: Option<&Path>, cluster
         client.keys(Keyring::of_member(config).with_context(|| format!("keys in {}", config.credentials.display()))?);
     let is_whole = chosen.contains_key(target.relative());
     let (mut done, mut parents) = (Restored::default(), BTreeMap::new());
-    for (at, entry) in chosen {
+    // What was removed from a directory is newer than the contents of an earlier one at its path.
+    for (at, entry) in chosen.into_iter().rev() {
         let above = at.parent().unwrap_or(&at).to_owned();
         if !parents.contains_key(&above) {
             let found = directory(client, &keys, &trash, &above).await.map_err(|error| {

@@ -25,8 +25,8 @@ type Thing = (TrashId, InodeId, ValidName);
 
 impl AdminClient {
     /// Everything in the trash, in the order in which it is removed for good. After
-    /// [`Self::below`], only what was removed below that directory, or from an unknown place. Users get
-    /// only what they own or have removed.
+    /// [`Self::below`], only what was removed below that directory, or from an unknown place.
+    /// Users get only what they own or have removed.
     pub async fn trash(&self) -> Result<Vec<TrashEntry>> {
         let (mut all, mut after) = (Vec::new(), None);
         loop {

@@ -53,21 +53,6 @@ enum Need {
     IfMissing,
 }
 
-/// Whether a backup has keys that the vault has lost, or is of another cluster.
-fn is_better(old: &Header, new: &Header, vault: &Vault) -> bool {
-    let is_lost = |id, version| {
-        vault
-            .lost
-            .get(id)
-            .is_some_and(|lost| lost.first() <= Some(version) && Some(version) <= lost.last())
-    };
-    old.cluster != new.cluster
-        || old
-            .covers
-            .iter()
-            .any(|(id, version)| new.covers.get(id) < Some(version) || is_lost(id, version))
-}
-
 impl KeyService {
     fn note_automatic(&self, outcome: Result<Option<Header>>) {
         self.backups.automatic.send_modify(|Automatic { written, fault }| {
@@ -81,17 +66,17 @@ impl KeyService {
     }
 
     /// `None`: there was no need.
-    async fn write_backup(&self, vault: &Arc<Vault>, plan: &BackupPlan, need: Need) -> Result<Option<Header>> {
+    async fn write_backup(&self, vault: &Vault, plan: &BackupPlan, need: Need) -> Result<Option<Header>> {
         let directory = Path::new(&plan.directory).to_owned();
         let path = directory.join(format!("keys-{}.backup", self.me));
         if need == Need::IfMissing && tokio::fs::try_exists(&path).await.unwrap_or(false) {
             return Ok(None);
         }
-        let ((header, bytes), vault) = (self.make_backup(vault, plan.lock.clone())?, Arc::clone(vault));
+        let (header, bytes) = self.make_backup(vault, plan.lock.clone()).await?;
         let write = move || {
             // Not its parents: one of them may be a mount point that is missing.
             let _ = fs::create_dir(&directory);
-            if Backup::read(&path).is_ok_and(|old| is_better(&old.header, &header, &vault)) {
+            if Backup::read(&path).is_ok_and(|old| old.header.has_more_than(&header)) {
                 return Err(KeyError::BetterBackup(path));
             }
             dfs_crypto::file::replace(&path, &bytes).map_err(KeyError::file(&path))?;
@@ -128,7 +113,7 @@ impl KeyService {
                     Some(BackupRecord {
                         place,
                         at: self.now(),
-                        covers: vault.coverage(),
+                        covers: self.backups.written(vault).map(|it| it.covers).unwrap_or_default(),
                     }),
                 )
             });

@@ -1,13 +1,15 @@
 //! The file of a backup (docs/FORMATS.md).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::Path;
 
 use dfs_common::wire::backup::{BackupLock, Coverage};
 use dfs_common::wire::keys::{Envelope, Master};
 use dfs_common::wire::members::{Addresses, Revoked};
-use dfs_common::{ClusterId, Result, Timestamp, codec};
+use dfs_common::{ClusterId, KekVersion, Result, Timestamp, VolumeId, codec};
 use dfs_crypto::{CertificateAuthority, Recipient, envelope};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
@@ -19,6 +21,32 @@ pub const BACKUP_MAX_BYTES: u64 = 256 << 20;
 const MAGIC: &[u8] = b"dfs key backup ";
 const VERSION: &[u8] = b"1\n";
 
+/// What is encoded leaves room for the magic and the checksum.
+const BODY_MAX_BYTES: usize = BACKUP_MAX_BYTES as usize - 64;
+
+pub(super) fn frame(magic: &[u8], value: &impl Serialize) -> Result<Vec<u8>> {
+    let body = Zeroizing::new(codec::encode_within::<BODY_MAX_BYTES, _>(value)?);
+    let mut bytes = [magic, VERSION, &body, &[0; blake3::OUT_LEN]].concat();
+    let (covered, sum) = bytes.split_at_mut(magic.len() + VERSION.len() + body.len());
+    sum.copy_from_slice(blake3::hash(covered).as_bytes());
+    Ok(bytes)
+}
+
+pub(super) fn unframe<T: DeserializeOwned>(magic: &[u8], bytes: &[u8]) -> Result<T> {
+    let rest = bytes
+        .strip_prefix(magic)
+        .ok_or(KeyError::BadBackup("it is not a backup of keys"))?;
+    let rest = rest
+        .strip_prefix(VERSION)
+        .ok_or(KeyError::BadBackup("it is from a later version of dfs, or was changed"))?;
+    let whole = |(_, sum): &(_, &[u8; blake3::OUT_LEN])| blake3::hash(&bytes[..bytes.len() - sum.len()]) == **sum;
+    let (body, _) = rest
+        .split_last_chunk()
+        .filter(whole)
+        .ok_or(KeyError::BadBackup("it is damaged or incomplete"))?;
+    codec::decode_within::<BODY_MAX_BYTES, _>(body)
+}
+
 /// What anybody can read. The seal covers it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
@@ -26,7 +54,26 @@ pub struct Header {
     pub at: Timestamp,
     pub master: Master,
     pub covers: Coverage,
+    /// Versions that files need, and that the key servers lacked already.
+    pub lost: BTreeMap<VolumeId, BTreeSet<KekVersion>>,
     pub lock: BackupLock,
+}
+
+impl Header {
+    /// Whether this backup has keys that `new` lacks, or is of another cluster.
+    #[must_use]
+    pub fn has_more_than(&self, new: &Self) -> bool {
+        let is_lost = |id, version| {
+            let lost = new.lost.get(id);
+            lost.is_some_and(|lost| lost.first() <= Some(version) && Some(version) <= lost.last())
+        };
+        let lacks = |(id, version)| new.covers.get(id) < Some(version) || is_lost(id, version);
+        self.cluster != new.cluster || self.covers.iter().any(lacks)
+    }
+
+    fn encoded(&self) -> Result<Vec<u8>> {
+        codec::encode_within::<BODY_MAX_BYTES, _>(self)
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -83,29 +130,13 @@ impl Contents {
 
 impl Backup {
     pub(super) fn seal(header: Header, contents: &Contents) -> Result<Vec<u8>> {
-        let plain = Zeroizing::new(codec::encode(contents)?);
-        let sealed = envelope::seal(header.lock.to, &codec::encode(&header)?, &plain)?;
-        let mut bytes = [MAGIC, VERSION, &codec::encode(&Self { header, sealed })?].concat();
-        bytes.extend(*blake3::hash(&bytes).as_bytes());
-        if bytes.len() as u64 > BACKUP_MAX_BYTES {
-            return Err(KeyError::BadBackup("the backup would be larger than 256 MiB").into());
-        }
-        Ok(bytes)
+        let plain = Zeroizing::new(codec::encode_within::<BODY_MAX_BYTES, _>(contents)?);
+        let sealed = envelope::seal(header.lock.to, &header.encoded()?, &plain)?;
+        frame(MAGIC, &Self { header, sealed })
     }
 
     pub fn parse(bytes: &[u8]) -> Result<Self> {
-        let rest = bytes
-            .strip_prefix(MAGIC)
-            .ok_or(KeyError::BadBackup("it is not a backup of keys"))?;
-        let rest = rest
-            .strip_prefix(VERSION)
-            .ok_or(KeyError::BadBackup("it is from a later version of dfs, or was changed"))?;
-        let whole = |(_, sum): &(_, &[u8; blake3::OUT_LEN])| blake3::hash(&bytes[..bytes.len() - sum.len()]) == **sum;
-        let (body, _) = rest
-            .split_last_chunk()
-            .filter(whole)
-            .ok_or(KeyError::BadBackup("it is damaged or incomplete"))?;
-        codec::decode(body)
+        unframe(MAGIC, bytes)
     }
 
     pub fn read(path: &Path) -> Result<Self> {
@@ -124,7 +155,7 @@ impl Backup {
             };
             return Err(KeyError::BadBackup(why).into());
         }
-        codec::decode(&key.open(&codec::encode(&self.header)?, &self.sealed)?)
+        codec::decode_within::<BODY_MAX_BYTES, _>(&key.open(&self.header.encoded()?, &self.sealed)?)
     }
 }
 
@@ -148,13 +179,14 @@ mod tests {
                 custodians: None,
             },
             covers: Coverage::new(),
+            lost: BTreeMap::new(),
             lock: BackupLock {
                 to: key.public_key(),
                 salt: None,
                 root: None,
             },
         };
-        let contents = Contents {
+        let mut contents = Contents {
             meta: Addresses::new(),
             key_servers: Addresses::new(),
             revoked: Revoked::new(),
@@ -164,7 +196,7 @@ mod tests {
             master_key: [3; 32],
             vault: Vec::new(),
         };
-        let bytes = Backup::seal(header, &contents).unwrap();
+        let bytes = Backup::seal(header.clone(), &contents).unwrap();
         assert!(bytes.starts_with(b"dfs key backup 1\n\x01\x01") && !bytes.windows(9).any(|part| part == b"authority"));
         let mut backup = Backup::parse(&bytes).unwrap();
         assert_eq!(backup.open(&key).unwrap().master_key, [3; 32]);
@@ -176,5 +208,10 @@ mod tests {
             damaged[at] ^= 1;
             assert!(Backup::parse(&damaged).is_err() && Backup::parse(&bytes[..at]).is_err());
         }
+
+        // Many users or volumes make it longer than a message.
+        contents.vault = vec![Change::ProviderOptions(vec![7; 100 << 10]); 20];
+        let large = Backup::parse(&Backup::seal(header, &contents).unwrap()).unwrap();
+        assert_eq!(large.open(&key).unwrap().vault, contents.vault);
     }
 }

@@ -4,20 +4,21 @@
 use std::io::{ErrorKind, Read};
 use std::path::Path;
 
+use dfs_common::Result;
 use dfs_common::wire::backup::BackupRecord;
 use dfs_common::wire::keys::Master;
-use dfs_common::{Result, codec};
 use dfs_crypto::MasterKey;
 use tracing::info;
 use zeroize::Zeroizing;
 
-use super::file::{BACKUP_MAX_BYTES, Contents, Header};
+use super::file::{BACKUP_MAX_BYTES, Contents, Header, frame, unframe};
 use super::taking::Backups;
 use crate::error::KeyError;
 use crate::service::KeyService;
 use crate::vault::Change;
 
 const SEED: &str = "restored.keys";
+const MAGIC: &[u8] = b"dfs restored keys ";
 
 /// Changes in one command. The largest has about 150 KiB.
 const TOGETHER: usize = 4;
@@ -41,7 +42,7 @@ impl Contents {
             };
             Change::Backup(place.to_owned(), Some(record))
         }));
-        let bytes = Zeroizing::new(codec::encode(&(header.master, &self.master_key, changes))?);
+        let bytes = Zeroizing::new(frame(MAGIC, &(header.master, &self.master_key, changes))?);
         let path = credentials.join(SEED);
         Ok(dfs_crypto::file::replace(&path, &bytes).map_err(KeyError::file(path))?)
     }
@@ -62,7 +63,8 @@ impl KeyService {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
             read => read.map_err(KeyError::file(&path))?,
         };
-        let (before, mut key, changes): (Master, [u8; 32], Vec<Change>) = codec::decode(&bytes)?;
+        let (before, mut key, changes): (Master, [u8; 32], Vec<Change>) =
+            unframe(MAGIC, &bytes).map_err(|error| error.context(path.display()))?;
         let old = MasterKey::from_slice(&key).filter(|old| old.id(before.id.generation) == before.id);
         zeroize::Zeroize::zeroize(&mut key);
         let old = old.ok_or(KeyError::OtherMaster)?;

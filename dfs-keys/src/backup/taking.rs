@@ -52,7 +52,7 @@ impl Backups {
         }
     }
 
-    fn written(&self, vault: &Vault) -> Option<Header> {
+    pub(super) fn written(&self, vault: &Vault) -> Option<Header> {
         vault
             .backup_plan
             .as_ref()
@@ -122,13 +122,14 @@ impl Backups {
 }
 
 impl KeyService {
-    pub(super) fn make_backup(&self, vault: &Vault, lock: BackupLock) -> Result<(Header, Vec<u8>)> {
+    pub(super) async fn make_backup(&self, vault: &Vault, lock: BackupLock) -> Result<(Header, Vec<u8>)> {
         let (master, key) = vault.master.zip(self.master_of(vault)).ok_or(KeyError::NoMaster)?;
         let header = Header {
             cluster: self.cluster,
             at: self.now(),
             master,
             covers: vault.coverage(),
+            lost: vault.lost.clone(),
             lock,
         };
         let (meta, key_servers) = self.reporter.addresses();
@@ -148,7 +149,10 @@ impl KeyService {
             master_key: *key.expose(),
             vault: vault.as_changes().collect(),
         };
-        Ok((header.clone(), Backup::seal(header, &contents)?))
+        let seal = move || Ok((header.clone(), Backup::seal(header, &contents)?));
+        tokio::task::spawn_blocking(seal)
+            .await
+            .map_err(|_| KeyError::Unexpected)?
     }
 
     pub(crate) async fn backup_piece(&self, by: Requester, lock: BackupLock, offset: u64) -> Result<KeyResponse> {
@@ -160,8 +164,12 @@ impl KeyService {
         if offset == 0 && piece(&self.backups.fetched.lock()).is_none() {
             let (vault, _) = self.opened().await?;
             self.metadata.record(by, KeyEvent::Backup("fetched".to_owned())).await?;
-            let (_, bytes) = self.make_backup(&vault, lock)?;
+            let (_, bytes) = self.make_backup(&vault, lock).await?;
             let mut fetched = self.backups.fetched.lock();
+            // A copy of the request may have been quicker, and its pieces must come from one file.
+            if let Some(first) = piece(&fetched) {
+                return Ok(first);
+            }
             if fetched.len() >= FETCHED_MAX {
                 fetched.pop_front();
             }

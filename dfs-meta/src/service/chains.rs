@@ -148,7 +148,15 @@ pub(super) async fn administer(
             shared.ask(|reply| Ask::Trust(node, reply)).await??;
         }
     }
-    shared
-        .administer(by.once(CommandKind::Administer { node, action }), time)
-        .await
+    let command = by.once(CommandKind::Administer { node, action });
+    shared.administer(command, time).await.map_err(|mut error| {
+        let address = shared.routing.borrow().nodes.get(&node).map(|known| known.address);
+        let refusal = address.and_then(|address| shared.storage.refusal_of(node.into(), address));
+        if let Some(why) = refusal.filter(|_| error.detail.contains("accept-data-loss")) {
+            let name = NodeName::from(node);
+            error.detail =
+                format!("{name} has data that others lack, and is only locked out ({why}): let it in again first");
+        }
+        error
+    })
 }

@@ -96,9 +96,18 @@ impl KeyReports {
         self.servers.clone()
     }
 
-    pub(super) fn may_run(&mut self, term: u64, now: Moment, server: NodeName) -> bool {
+    fn silence_ms(&mut self, term: u64, now: Moment, server: NodeName) -> u64 {
         let term = self.term(term, now);
-        now.since(term.reports.get(&server).map_or(term.began, |last| last.at)) < STOPPED_MS
+        now.since(term.reports.get(&server).map_or(term.began, |last| last.at))
+    }
+
+    pub(super) fn may_run(&mut self, term: u64, now: Moment, server: NodeName) -> bool {
+        self.silence_ms(term, now, server) < STOPPED_MS
+    }
+
+    /// Such a server elects nobody until it has reported, and so has learnt who was replaced.
+    pub(super) fn is_out_of_touch(&mut self, term: u64, now: Moment, server: NodeName) -> bool {
+        self.silence_ms(term, now, server) > SILENT_MS
     }
 
     /// The lowest issue that each of the others accepts from this server.

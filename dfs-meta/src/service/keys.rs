@@ -119,9 +119,20 @@ pub(super) async fn answer(
     })
 }
 
-async fn check_in(shared: &Shared, server: NodeName, said: CheckIn, time: Duration) -> Result<KeyServerAnswer> {
+async fn check_in(shared: &Shared, server: NodeName, mut said: CheckIn, time: Duration) -> Result<KeyServerAnswer> {
     let now = (shared.consensus.leadership().borrow().term, shared.clock.now());
     let clock_ahead_ns = said.clock.nanos.saturating_sub(shared.clock.command_time().nanos);
+    // A volume that was removed does not miss its keys.
+    if let Some(lost) = said
+        .report
+        .lost
+        .as_mut()
+        .filter(|lost| lost.values().any(|files| *files == Some(0)))
+    {
+        let volumes = shared.blocking(Applied::volumes).await?;
+        let exists = |id: VolumeId| id == VolumeId::DEFAULT || volumes.iter().any(|volume| volume.id == id);
+        lost.retain(|&id, files| *files != Some(0) || exists(id));
+    }
     shared
         .key_reports
         .lock()

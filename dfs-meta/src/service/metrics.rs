@@ -159,6 +159,10 @@ fn read_key_service(shared: &Shared, term: u64, readings: &mut Readings) {
     readings.set(Reading::KeysAvailable, f64::from(u8::from(!keys.lacks_service)));
     readings.set(Reading::KeyWrappersFailed, faulty.count() as f64);
     let Some(leader) = leader else { return };
+    readings.set(
+        Reading::KeysBackedUp,
+        f64::from(u8::from(leader.backups.last.is_some())),
+    );
     readings.set(Reading::VolumesWithoutKeyBackup, leader.backups.uncovered.len() as f64);
     if let Some(lost) = &leader.lost {
         readings.set(Reading::FilesWithoutKey, lost.values().flatten().sum::<u64>() as f64);

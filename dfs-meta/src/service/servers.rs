@@ -93,7 +93,11 @@ pub(super) async fn move_server(
     }
     loop {
         let required = required_of(shared, name);
-        let refuses = |id: &MetaId| *id == server || required.get(id) >= Some(&place.issue);
+        let refuses = |id: &MetaId| {
+            *id == server
+                || required.get(id) >= Some(&place.issue)
+                || is_out_of_touch(shared, NodeName::new(name.role, id.0))
+        };
         match group.keys().find(|id| !refuses(id)) {
             None => return Ok(MetaResponse::Administered),
             Some(_) if Instant::now() < until => tokio::time::sleep(LOOK_EVERY).await,
@@ -118,6 +122,11 @@ fn required_of(shared: &Shared, name: NodeName) -> BTreeMap<MetaId, CertificateI
     reports
         .filter_map(|(id, report)| Some((id, *report.service.requires.get(&server)?)))
         .collect()
+}
+
+fn is_out_of_touch(shared: &Shared, name: NodeName) -> bool {
+    let (term, now) = (shared.consensus.leadership().borrow().term, shared.clock.now());
+    name.role == Role::Keys && shared.key_reports.lock().is_out_of_touch(term, now, name)
 }
 
 fn runs(shared: &Shared, name: NodeName) -> bool {

@@ -31,7 +31,7 @@ impl Witness {
         let signer = Signer::new(credentials)?;
         let public_key = Verifier::new(&credentials.ca()?, signer.certificate())?.public_key;
         let name = credentials.name().to_string();
-        let last = match fs::read_to_string(&file) {
+        let last = match dfs_crypto::file::read_text(&file, 2 * FILE_MAX_BYTES) {
             Ok(text) => Note::parse_all(&text).pop(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => {
@@ -100,8 +100,10 @@ impl Witness {
 fn append(path: &Path, text: &str) -> io::Result<()> {
     let mut file = OpenOptions::new().create(true).append(true).open(path)?;
     if file.metadata()?.len() > FILE_MAX_BYTES {
-        fs::rename(path, path.with_extension("old"))?;
+        let old = path.with_extension("old");
+        fs::rename(path, &old)?;
         file = OpenOptions::new().create(true).append(true).open(path)?;
+        dfs_crypto::file::copy_access(&old, &file)?;
     }
     file.write_all(text.as_bytes())
 }

@@ -53,7 +53,8 @@ pub(super) fn begin(directory: &Path) -> Result<Incarnation> {
         .open(&at)
         .map_err(unwritable)?;
     let mut text = String::new();
-    let read = file.read_to_string(&mut text);
+    // It has one short line.
+    let read = (&file).take(4 << 10).read_to_string(&mut text);
     let last_ms = read.ok().and_then(|_| parse(&text));
     if last_ms.is_none() && !text.is_empty() {
         tracing::warn!(file = %at.display(), "the number of the last start is damaged; using the clock");

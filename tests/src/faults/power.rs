@@ -408,7 +408,7 @@ mod tests {
         let drawn: Vec<_> = (0..400)
             .map(|event| draw_victims(&mut draw, Victims::All, event))
             .collect();
-        assert!(drawn.iter().step_by(2).all(|(victims, _)| victims.len() == 6));
+        assert!(drawn.iter().step_by(2).all(|(victims, _)| victims.len() == SERVERS));
         for together in ["nobody", "another", "all storage"] {
             assert!(drawn.iter().any(|(_, other)| *other == together), "{together}");
         }

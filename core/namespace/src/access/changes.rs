@@ -150,6 +150,11 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
         }
     }
 
+    pub(crate) fn may_list_trash(&self, top: InodeId) -> OpResult<()> {
+        self.reach(top)?;
+        self.need("list the trash of", top, None, Permissions::READ)
+    }
+
     /// Whether the user may see and restore this entry of the trash. Whoever has removed it could
     /// have moved it anywhere instead.
     pub(crate) fn has_in_trash(&self, entry: &TrashRow, row: &InodeRow) -> OpResult<bool> {
@@ -161,6 +166,10 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
         let entry: Option<TrashRow> = store::get(self.rows, &keys::trash(id))?;
         match entry.zip(InodeRow::get(self.rows, id.inode)?) {
             Some((entry, row)) if !self.has_in_trash(&entry, &row)? => Err(self.not_permitted(Rule::Restore)),
+            // As for a move: nobody can put a directory of others in a place of their choice.
+            Some((entry, row)) if row.is_directory() && !self.owns(&row) && entry.directory != parent => {
+                self.need("restore", id.inode, Some(|it| it.write && it.execute), WRITE)
+            }
             _ => Ok(()),
         }
     }

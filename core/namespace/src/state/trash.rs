@@ -86,6 +86,10 @@ impl<S: Store> State<S> {
         let checker = user
             .as_ref()
             .map(|(_, actor)| Checker::new(&self.store, self.hasher.as_ref(), session, actor));
+        if let Some(checker) = &checker {
+            let _cache = self.cache.read();
+            checker.may_list_trash(top)?;
+        }
         let first = TrashId {
             until: Timestamp::default(),
             inode: InodeId(0),

@@ -172,9 +172,13 @@ async fn a_session_whose_request_was_abandoned_gets_a_lease_that_can_expire() {
     let world = World::start();
     world.session().await;
     // The request does no more than this if its caller gives up during the proposal.
+    let by = crate::service::updates::Requester {
+        name: CLIENT,
+        id: dfs_common::wire::meta::UpdateId::fresh(),
+    };
     let proposal = world
         .shared
-        .propose(CommandKind::OpenSession { label: String::new() }, LONG);
+        .propose(by.once(CommandKind::OpenSession { label: String::new() }), LONG);
     let Outcome::SessionOpened(session) = asker::answering(CLIENT, proposal).await.unwrap() else {
         panic!("no session");
     };

@@ -44,6 +44,7 @@ raised NOT_REPORTED; raised KEY_SERVER_DOWN; kill -CONT $paused; start $old; cle
 
 soon dfs health; stop storage-1 storage-2; sleep 3; dfs cert revoke storage-3
 survives NODE_LOCKED_OUT; says 'storage-3 is let in again' dfs health detail; lacks 'accept-data-loss storage-3'
+fails 'only locked out' dfs node remove storage-3
 dfs credentials renew $D storage-3 --issue 1; restart storage-3; start storage-1 storage-2; cleared NODE_LOCKED_OUT
 
 soon dfs health; stop meta-3; dfs meta move meta-3 127.0.0.1:$(port); serve $D/nodes/meta-3; raised OLD_ADDRESS
@@ -55,7 +56,7 @@ for node in young/nodes/storage-?; do serve $node; done; cleared NO_CHAINS
 ";
 
 const DISKS: &str = r"
-write file; soon dfs health; sleep 3; stop storage-2 storage-3; rot storage-1; dfs scrub start storage-1 || true
+write file; soon dfs health; sleep 3; stop storage-2 storage-3; rot storage-1; dfs scrub start --node 1 || true
 survives DATA_DAMAGED; start storage-2 storage-3; cleared DATA_DAMAGED
 soon dfs health; for node in storage-1 storage-2 storage-3; do rot $node; done; dfs scrub start || true
 survives DATA_LOST; stop storage-1 storage-2 storage-3; sleep 3; says DATA_LOST dfs health

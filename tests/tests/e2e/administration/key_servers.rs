@@ -21,7 +21,8 @@ dfs user disable alice; raised KEY_BACKUP_STALE; soon says 'a backup of the new 
 fails '' says destroy-keys dfs audit search
 backup --automatic $L/automatic; cleared KEY_BACKUP_STALE
 dfs keys rotate /volume --wait; says "backup of the keys at .*$L/first" dfs shred $M/secret
-echo new > $M/volume/new; dfs umount $M
+echo new > $M/volume/new; dfs umount $M; backup second
+restore second office --no-servers; test ! -e office/nodes; dfs user add carol --to carol --cluster office/cluster.toml
 
 stop keys-1 keys-2 keys-3; raised KEYS_UNAVAILABLE
 rm -r $D/nodes/keys-? $D/{ca,root.key,admin,credentials}
@@ -37,6 +38,7 @@ fails disabled dfs mount --cluster alice/cluster.toml user
 kill -9 $(jobs -p); wait
 restore first site; for server in site/nodes/keys-?; do serve $server; done
 raised 'volume 1 has 2 files whose key no key server has'
+fails 'keys that the key servers have lost' backup second
 says KEYS_LOST dfs health; mkdir lost; dfs mount lost; fails 'old: cannot be read' dfs verify lost
 echo later > lost/volume/later; rm lost/volume/{old,new}; cleared KEYS_LOST; is "$(anew cat volume/later)" later
 "#,
@@ -71,5 +73,23 @@ stop $(dfs status -o json | jq -r "[.keys[] | select(.name != \"$name\")][0].nam
 dfs keys rotate / --wait; is "$(anew cat one two | xargs)" 'one two'
 says "$name" dfs risk --live; lacks PANICKED
 "#,
+    );
+}
+
+#[test]
+fn two_lost_key_servers_are_replaced_and_a_stranger_s_backup_is_refused() {
+    script(
+        &DevCluster::up(),
+        r"
+echo one > $M/one; dfs keys backup backup <<< 'a long passphrase'
+stop keys-2 keys-3
+for name in keys-2 keys-3; do
+    soon dfs keys replace $D $name 127.0.0.1:$(port); mv $D/replaced/$name-* $name; serve $L/$name
+done
+soon dfs health; is $(anew cat one) one
+
+dfs init other --meta 1=127.0.0.1:9 --storage 1=127.0.0.1:8; cp $D/cluster.toml other
+fails 'has never had' dfs keys restore backup other <<< 'a long passphrase'
+",
     );
 }

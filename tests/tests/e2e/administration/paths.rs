@@ -40,6 +40,10 @@ done
 fails 'lacks the permission' dfs token issue reading --permissions write --for 1h --as alice
 dfs init other --meta 1=127.0.0.1:9 --storage 1=127.0.0.1:8
 fails 'another cluster' dfs trash empty $M --cluster other/cluster.toml
+fails 'another cluster' dfs why $M/same --cluster other/cluster.toml
+mkdir $M/1; (cd $M; fails 'write ./1' dfs shred --yes --volume 1)
+hung=$(pgrep -f "mount.* $L/ro( |$)"); kill -STOP $hung; timeout 20 dfs lease list ro/same || code=$?
+kill -CONT $hung; is ${code:-0} 0
 ln -s $M/site/billing link
 says 'volume /site' dfs quota set link/.. --user alice --bytes '1.5 GiB'
 dfs shred sub/same; is "$(cat $M/same)" outside; test ! -e $M/site/same
@@ -75,6 +79,8 @@ is "$(dfs trash list alice -o json | jq -r '.[].path')" $L/alice/home/alice
 fails 'not in the trash' dfs trash restore alice/home/x --id $id
 fails 'may not empty' dfs trash empty alice
 dfs trash restore alice/home/alice; is "$(cat alice/home/alice/file)" alice
+echo again > alice/home/alice/file; rm alice/home/alice/file
+dfs trash restore alice/home/alice; is "$(cat alice/home/alice/file)" again
 "#,
     );
 }
