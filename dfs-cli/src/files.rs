@@ -29,7 +29,8 @@ pub(crate) fn expand(path: PathBuf) -> PathBuf {
     let first = parts
         .next()
         .map(std::path::Component::as_os_str)
-        .filter(|first| fs::symlink_metadata(first).is_err());
+        // Any other name may be a mount that hangs.
+        .filter(|first| first.as_encoded_bytes().starts_with(b"~") && fs::symlink_metadata(first).is_err());
     let home = match first.and_then(|first| first.to_str()?.strip_prefix('~')) {
         Some("") => std::env::home_dir(),
         Some(user) => nix::unistd::User::from_name(user).ok().flatten().map(|user| user.dir),

@@ -184,7 +184,7 @@ impl Place {
 
     /// Whether its mount answers in this time.
     pub(crate) fn answers_within(&self, time: Duration) -> bool {
-        let (mount_point, (answered, answer)) = (self.mount.mount_point.clone(), mpsc::channel());
+        let (mount_point, (answered, answer)) = (self.mount.mount_point.clone(), mpsc::sync_channel(1));
         thread::spawn(move || answered.send(shown(&mount_point).is_ok()));
         answer.recv_timeout(time) == Ok(true)
     }

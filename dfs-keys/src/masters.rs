@@ -202,7 +202,7 @@ impl Masters {
     /// generations stay, because one of them may be committed already.
     ///
     /// Keys in the wrapper that no file names go only below `destruction`, the generation that the
-    /// last destruction began. A restore begins one too, and may be a drill on the live servers' HSM.
+    /// last destruction began. A restore begins one too, and may be a drill on the live HSM.
     pub(crate) async fn destroy_others(self: &Arc<Self>, present: MasterId, destruction: u64) -> Result<()> {
         let is_old = move |id: &MasterId| *id != present && id.generation <= present.generation;
         let old: Vec<MasterFile> = {

@@ -68,7 +68,8 @@ dfs join $token joined; grep $address joined/cluster.toml
 
 fails 'runs and answers' dfs keys replace $D $name $address
 kill -9 %1; address=127.0.0.1:$(port); soon dfs keys replace $D $name $address
-mv $D/replaced/$name-1 $name; serve $L/$name; serve $home; soon dfs health
+mv $D/replaced/$name-1 $name; sed -i "s/^listen = .*/listen = \"127.0.0.1:$(port)\"/" $name/node.toml
+serve $L/$name; serve $home; soon dfs health
 stop $(dfs status -o json | jq -r "[.keys[] | select(.name != \"$name\")][0].name")
 dfs keys rotate / --wait; is "$(anew cat one two | xargs)" 'one two'
 says "$name" dfs risk --live; lacks PANICKED
@@ -84,7 +85,7 @@ fn two_lost_key_servers_are_replaced_and_a_stranger_s_backup_is_refused() {
 echo one > $M/one; dfs keys backup backup <<< 'a long passphrase'
 stop keys-2 keys-3
 for name in keys-2 keys-3; do
-    soon dfs keys replace $D $name 127.0.0.1:$(port); mv $D/replaced/$name-* $name; serve $L/$name
+    soon dfs keys replace $D $name 127.0.0.1:$(port); serve $D/nodes/$name
 done
 soon dfs health; is $(anew cat one) one
 
