@@ -112,7 +112,7 @@ fn a_command_dumps_no_core() {
         .spawn()
         .unwrap();
     // More than a pipe holds, so the command has begun to read when this returns.
-    let blank = vec![b'\n'; 2 << 20];
+    let blank = vec![b'\n'; 512 << 10];
     command.stdin.as_mut().unwrap().write_all(&blank).unwrap();
     let group = fs::metadata(format!("/proc/{}/status", command.id())).map(|found| found.gid());
     command.kill().unwrap();
