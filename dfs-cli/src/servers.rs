@@ -109,7 +109,7 @@ async fn replace(directory: &Path, name: NodeName, address: SocketAddr, data: Op
     let root = needs_root.then(|| init::root_key(&directory)).transpose()?;
     let issue = issue_of(&client, name).await?.next();
     announce(&client, name, MetaPlace { address, issue }).await?;
-    let changed = change_files(&file, name, address)?;
+    config::move_server(&file, name, address)?;
     let home = write_successor(
         &directory,
         &config::read(&file)?.config,
@@ -124,6 +124,8 @@ async fn replace(directory: &Path, name: NodeName, address: SocketAddr, data: Op
             Ok(())
         },
     )?;
+    // Only now, so that the directory which is put aside stays as the old machine has it.
+    let changed = [vec![file.clone()], change_files(&file, name, address)?].concat();
     output::line(&format!(
         "The old machine of {name} is refused from now on. The directory for the new machine is {}. Next:",
         home.display()

@@ -8,7 +8,7 @@ use anyhow::Context;
 use dfs_client::AdminClient;
 use dfs_client::verify::FileReport;
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId};
+use dfs_common::{ErrorCode, InodeId, UserId};
 use dfs_crypto::Keyring;
 use serde::Serialize;
 
@@ -86,6 +86,11 @@ fn files_below(place: &Place) -> Outcome<Vec<(PathBuf, InodeId)>> {
 fn verify(place: &Place, arguments: &VerifyArgs) -> Outcome<Vec<FileView>> {
     let runtime = runtime()?;
     let cluster = runtime.block_on(place.connect(&arguments.show.cluster, Use::Read))?;
+    if UserId::of(cluster.loaded.strongest_credentials()?.name()).is_some() {
+        return Err(Failure::new(
+            "storage nodes let only an administrator or a host compare replicas; ask one to run this",
+        ));
+    }
     let (client, config) = (&cluster.client, &cluster.loaded.config);
     let keys =
         client.keys(Keyring::of_member(config).with_context(|| format!("keys in {}", config.credentials.display()))?);

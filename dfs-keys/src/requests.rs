@@ -76,7 +76,7 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::SignToken(_) => (&[Role::Client, Role::Admin], "have a token signed"),
         KeyRequest::Status => (&[Role::Admin, Role::Keys], "see the state of the keys"),
         KeyRequest::Store { .. } => (&[Role::Admin, Role::Keys], "provide a master key"),
-        KeyRequest::Update(_) => (&[Role::Admin], "change keys or members"),
+        KeyRequest::Update(_) => (&[Role::Admin], "admit members or change keys"),
         KeyRequest::Backup { .. } | KeyRequest::Backups(_) => (&[Role::Admin], "back up the keys"),
         KeyRequest::Renew(_) => return Ok(()),
         KeyRequest::Lend { .. } | KeyRequest::Consensus { .. } => (&[Role::Keys], "act as a key server"),

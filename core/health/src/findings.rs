@@ -305,7 +305,7 @@ impl Findings {
                 HealthCode::OldAddress,
                 whose,
                 format!("{whose}: its configuration names an address that {server} has left"),
-                "change that address in its configuration before its next start",
+                "change that address in its configuration, if that is not done; its next start ends this finding",
             );
         }
         if let Some(ShortTrail { seconds, wanted_days }) = status.short_trail {

@@ -98,17 +98,21 @@ impl Findings {
     fn keys(&mut self, leader: &KeyReport) {
         for (volume, files) in leader.lost.iter().flatten() {
             let later = "restore a later backup (dfs keys restore)";
-            let of_files = |files: &str| {
-                let remedy = format!("{later}, or remove those files; dfs verify PATH names them");
-                (format!("has {files} whose key no key server has"), remedy)
-            };
             let (detail, remedy) = match files {
-                None => of_files("files, which are still being counted,"),
+                None => (
+                    "may have files whose key no key server has".to_owned(),
+                    "wait while they are counted".to_owned(),
+                ),
                 Some(0) => (
                     "has no key on any key server, so it takes no files".to_owned(),
                     format!("give it a new key: dfs keys rotate {volume}"),
                 ),
-                Some(count) => of_files(&format!("{count} files")),
+                Some(count) => (
+                    format!("has {count} files whose key no key server has"),
+                    format!(
+                        "{later}, or remove those files; dfs verify PATH names them, and dfs trash list those in the trash"
+                    ),
+                ),
             };
             let subject = format!("volume {volume}");
             self.add(HealthCode::KeysLost, &subject, format!("{subject} {detail}"), remedy);

@@ -124,7 +124,7 @@ fn check_authority(directory: &Path, contents: &Contents) -> Outcome<()> {
 }
 
 fn print_steps(directory: &Path, contents: &Contents) {
-    let directory = directory.display();
+    let (has_old, directory) = (directory.join("replaced").exists(), directory.display());
     output::line(&format!(
         "{directory}/nodes has new key servers, with the keys unsealed. Next:"
     ));
@@ -133,6 +133,11 @@ fn print_steps(directory: &Path, contents: &Contents) {
     output::line(&format!(
         "  3. dfs health detail --cluster {directory}/cluster.toml, which counts files that are newer than the backup's keys"
     ));
+    if has_old {
+        output::line(&format!(
+            "  4. then destroy {directory}/replaced: the old servers there keep keys that are shredded later"
+        ));
+    }
     if let Some(automatic) = contents.automatic() {
         output::line(&format!("Automatic backups go on in {automatic}."));
     }

@@ -24,6 +24,8 @@ use crate::{config, output};
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The leader may not have noticed a backup that was just made.
 const BACKUP_WAIT: Duration = Duration::from_secs(3);
+/// Automatic backups come by themselves, unless no server can write them.
+const AUTOMATIC_BACKUP_WAIT: Duration = Duration::from_secs(30);
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// How long the evidence waits for the servers that answer to destroy their old master keys.
@@ -120,6 +122,11 @@ async fn wait(client: &AdminClient, volume: VolumeId, versions: &BTreeSet<KekVer
             .and_then(|known| known.progress.as_ref())
             .is_some_and(|progress| progress.needs_backup)
             && began.elapsed() >= BACKUP_WAIT
+            && (began.elapsed() >= AUTOMATIC_BACKUP_WAIT
+                || client
+                    .key_backups(volume)
+                    .await
+                    .is_ok_and(|known| known.automatic.is_none()))
         {
             let opening = backups_with(client, volume, versions).await?.join("; ");
             return Err(Failure {

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use dfs_client::AdminClient;
+use dfs_common::NodeName;
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::wire::observe::{Answer, Question};
-use dfs_common::{NodeName, Role};
 use dfs_planner::live::{self, LiveNode, LoadSource};
 use dfs_planner::{EXAMPLE, Loss, Ranked, Share, Stop, Subject, System, rank};
 use serde::Serialize;
@@ -142,11 +142,7 @@ fn of_cluster(cluster: &ClusterArgs, cpu: &[String]) -> Outcome<View> {
     let (status, loads) = runtime::block_on(async {
         let client = status::connect(cluster).await?;
         let status = client.status().await?;
-        let servers = client
-            .servers()
-            .await
-            .into_iter()
-            .filter(|(name, _)| name.role != Role::Keys);
+        let servers = client.servers().await.into_iter();
         let loads: JoinSet<_> = servers.map(|server| load(client.clone(), server)).collect();
         let loads = loads.join_all().await;
         client.close().await;

@@ -12,6 +12,11 @@ use crate::failure::{Code, Failure, Outcome};
 use crate::runtime::block_on;
 use crate::{config, moment, output};
 
+/// Programs find these in the JSON of every release, also if nobody has used them in the period.
+const ALWAYS_LISTED: [&str; 9] = [
+    "create", "flush", "fsync", "getxattr", "lookup", "open", "read", "unlink", "write",
+];
+
 /// The recording can be reported while the cluster is down.
 const PATIENCE: Duration = Duration::from_secs(3);
 
@@ -44,10 +49,16 @@ pub(super) fn run(arguments: &SlaArgs) -> Outcome {
         operations_per_second: arguments.tps.into(),
         mtbf_hours: arguments.mtbf.get(),
     };
-    let (report, period) = (
+    let (mut report, period) = (
         Report::new(&series, objectives),
         (first.second, last.second.saturating_add(1)),
     );
+    for name in ALWAYS_LISTED {
+        report
+            .operations
+            .entry(name.to_owned())
+            .or_insert_with(|| (&dfs_sla::Counts::default()).into());
+    }
     let servers = block_on(async {
         Outcome::Ok(tokio::time::timeout(PATIENCE, of_servers(&arguments.show.cluster, period)).await)
     })?;
@@ -151,6 +162,7 @@ fn print(view: &View<'_>) {
     let operations = report
         .operations
         .iter()
+        .filter(|(_, it)| it.requests > 0)
         .map(|(name, it)| (name.as_str(), it))
         .chain([("all", &report.all)]);
     table(

@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 50] = [
+const HEALTHY: [(&str, &str); 52] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -34,10 +34,12 @@ const HEALTHY: [(&str, &str); 50] = [
     ("host list", ""),
     ("host show", "farm"),
     ("import", "kept mnt/imported"),
+    ("keys backup", "--list"),
     ("keys list", ""),
     ("keys status", ""),
     ("lease list", "mnt/files/text"),
     ("lock list", "mnt/files/text"),
+    ("node list", ""),
     ("node ok-to-stop", "storage-1 storage-2"),
     ("node show", "storage-1"),
     ("plan", ""),

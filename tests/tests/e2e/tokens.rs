@@ -82,7 +82,7 @@ fn a_token_lets_somebody_use_one_directory_for_a_while() {
         "--within",
         text(&token),
     ]);
-    assert!(outside.stderr.contains("may not"), "{outside:?}");
+    assert!(outside.stderr.contains("lacks the permission delete"), "{outside:?}");
 
     // The token works only with bob's certificate. Anybody with the public keys can check it.
     let others = dfs([
