@@ -197,6 +197,25 @@ groups:
           summary: "{{ $value }} certificates in use are not being renewed"
           description: "dfs health detail names them, and dfs keys status shows whether key servers can renew."
 
+  - name: dfs-machines
+    rules:
+      - alert: DfsChainsNotSpread
+        expr: dfs_chains_not_spread > 0
+        for: 1h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} chains have two members in one failure domain"
+          description: "The loss of one machine, rack or site may lose data. Next: dfs health detail."
+      - alert: DfsServersFarApart
+        expr: dfs_round_trip_allowed_seconds > 0.35
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Servers are farther apart than dfs supports"
+          description: "Elections and failovers may not end. Next: dfs health detail names the link."
+
   - name: dfs-keys
     rules:
       - alert: DfsKeysUnavailable

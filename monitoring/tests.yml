@@ -247,3 +247,23 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 75m
+
+  - name: machines
+    interval: 1m
+    input_series:
+      - series: dfs_chains_not_spread{cluster="c", node="meta-1"}
+        values: 4x70 0x10
+      - series: dfs_round_trip_allowed_seconds{cluster="c", node="meta-1"}
+        values: 0.2x55 0.5x14 0x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - labels: '{alertname="DfsChainsNotSpread"}'
+            value: 1
+          - labels: '{alertname="DfsServersFarApart"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 75m

@@ -8,6 +8,7 @@ mod dev;
 mod health;
 mod import;
 mod keys;
+mod machines;
 mod members;
 mod observe;
 mod planner;
@@ -32,10 +33,9 @@ pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use dev::{DataArgs, DevVerb};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
 pub(crate) use import::{ImportArgs, TiedArgs};
-pub(crate) use keys::{BackupArgs, CustodiansVerb, KeysVerb, RestoreArgs, ShredArgs};
-pub(crate) use members::{
-    CertVerb, ClientVerb, CredentialsVerb, HomeArgs, JoinArgs, JoinTokenArgs, LoginArgs, LoginVerb,
-};
+pub(crate) use keys::{BackupArgs, CustodiansVerb, KeysArgs, KeysVerb, RestoreArgs, ShredArgs};
+pub(crate) use machines::{BootstrapArgs, DomainArgs, EmptyingArgs, JoinArgs, MachineArgs, MachineVerb};
+pub(crate) use members::{CertVerb, ClientVerb, CredentialsVerb, HomeArgs, JoinTokenArgs, LoginArgs, LoginVerb};
 pub(crate) use observe::{BenchArgs, BundleArgs, DebugVerb, ProfileArgs};
 pub(crate) use planner::{GoalArgs, PlanArgs, PlanVerb, RiskArgs};
 pub(crate) use principals::{
@@ -43,8 +43,8 @@ pub(crate) use principals::{
     UserVerb,
 };
 pub(crate) use scrub::{ScrubArgs, ScrubVerb};
-pub(crate) use servers::{KeysArgs, MetaArgs, NodeVerb, ServerVerb};
-pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs};
+pub(crate) use servers::{MetaArgs, NodeVerb, ServeArgs, ServerVerb};
+pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs, seconds};
 pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
 pub(crate) use traces::{
     ConsoleArgs, Dimension, Level as LogLevel, LogsArgs, Order, TopArgs, TraceArgs, TraceVerb, WhyArgs,
@@ -102,8 +102,15 @@ pub(crate) enum Verb {
     /// Runs a program that ends with the process that started it
     #[command(hide = true)]
     RunTied(TiedArgs),
-    /// Create a new cluster: keys, certificates and a configuration for each node
+    /// Found a cluster on this machine, start it, and print the token for other machines
+    Bootstrap(BootstrapArgs),
+    /// Machines with all their servers: list, add, drain, replace, remove
+    #[command(subcommand)]
+    Machine(MachineVerb),
+    /// Write keys, certificates and configurations for a cluster that you distribute yourself
     Init(InitArgs),
+    /// Run the server that a configuration describes, whatever its role
+    Serve(ServeArgs),
     /// Run a metadata server, or move one to another address or machine
     Meta(MetaArgs),
     /// Run a storage node
@@ -131,7 +138,7 @@ pub(crate) enum Verb {
     /// Storage nodes: list, add, drain, maintain, remove
     #[command(subcommand)]
     Node(NodeVerb),
-    /// Join a cluster with a token, as a storage node or a client
+    /// Join a cluster with a token, as a machine with servers or as a client
     Join(JoinArgs),
     /// Machines that mount: let one join
     #[command(subcommand)]
@@ -454,22 +461,6 @@ pub(crate) struct InitArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct ServeArgs {
-    /// The node's configuration, as `dfs init` writes it
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
-    /// Local address to bind instead of the configured one
-    #[arg(long, value_name = "ADDRESS:PORT")]
-    pub(crate) listen: Option<SocketAddr>,
-    /// Export metrics for Prometheus at this address [default: the configured one, if any]
-    #[arg(long, value_name = "ADDRESS:PORT")]
-    pub(crate) metrics: Option<SocketAddr>,
-    /// Start a new session, so that the servers of a development cluster outlive their caller
-    #[arg(long, hide = true)]
-    pub(crate) own_session: bool,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct MountArgs {
     /// An empty directory
     pub(crate) mount_point: PathBuf,
@@ -480,9 +471,10 @@ pub(crate) struct MountArgs {
     pub(crate) foreground: bool,
     /// ro, rw, nodev (default), dev, nosuid (default), suid, exec, noexec, noatime (default),
     /// relatime, sync, dirsync, noacl, allow_other, noallow_other; read=LEVEL, write=LEVEL (ONE,
-    /// QUORUM, ALL) or profile=NAME override every file's policy (comma-separated). In fstab, write
-    /// allow_dev and allow_suid for dev and suid
-    #[arg(short = 'o', value_name = "OPTIONS", value_delimiter = ',')]
+    /// QUORUM, ALL) or profile=NAME override every file's policy; token=FILE; wait=TIME for a
+    /// cluster that does not answer yet (80s with _netdev or nofail); remount; SELinux contexts
+    /// (comma-separated). In fstab, write allow_dev and allow_suid for dev and suid
+    #[arg(short = 'o', value_name = "OPTIONS")]
     pub(crate) options: Vec<String>,
     /// Export metrics for Prometheus at this address, as with -o metrics=ADDRESS:PORT
     #[arg(long, value_name = "ADDRESS:PORT")]

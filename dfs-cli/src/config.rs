@@ -3,14 +3,13 @@
 //! Paths in it are relative to the file's own directory, so the directory of a node can be copied
 //! to its machine unchanged.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
 use dfs_client::AdminClient;
 use dfs_common::NodeName;
-use dfs_common::config::{ClusterConfig, NodeSection, WrapperConfig};
+use dfs_common::config::{ClusterConfig, HostPort, NodeSection, WrapperConfig};
 use dfs_crypto::certificate::Credentials;
 use dfs_crypto::file::read_text;
 
@@ -24,7 +23,8 @@ use crate::output;
 /// How long an administrative command looks for a server that answers: one and a half elections.
 const ADMIN_DEADLINE: Duration = Duration::from_secs(5);
 
-const SYSTEM_CONFIG: &str = "/etc/dfs/cluster.toml";
+/// Where a machine keeps what its commands and mounts need.
+pub(crate) const SYSTEM_DIRECTORY: &str = "/etc/dfs";
 
 /// Directory with an administrator's credentials, which administrative commands use if it exists.
 /// It is beside the configuration and not inside the client's credentials, because those are copied
@@ -120,17 +120,20 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
         .into_iter()
         .map(|directory| directory.join(CLUSTER_FILE));
     let found = development
-        .chain([files::login_directory().join(CLUSTER_FILE), SYSTEM_CONFIG.into()])
+        .chain([
+            files::login_directory().join(CLUSTER_FILE),
+            Path::new(SYSTEM_DIRECTORY).join(CLUSTER_FILE),
+        ])
         .find(|path| path.exists());
     match found {
         Some(path) => read(&path),
         None => Err(Failure::usage(format!(
-            "no cluster is known here; name its file with --cluster FILE or DFS_CLUSTER, put it at {SYSTEM_CONFIG}, or start one: dfs dev up MOUNTPOINT"
+            "no cluster is known here; name its file with --cluster FILE or DFS_CLUSTER, put it into {SYSTEM_DIRECTORY}, or start one: dfs bootstrap, or for a trial dfs dev up MOUNTPOINT. A machine with only disks cannot administer"
         ))),
     }
 }
 
-/// Reads one file and checks everything that can be checked without the network.
+/// Reads one file, resolves its host names, and checks all that needs no server.
 pub(crate) fn read(path: &Path) -> Outcome<Loaded> {
     let failed = |why: String| Failure::new(format!("{}: {why}", path.display()));
     let absolute = std::path::absolute(path).map_err(|error| failed(error.to_string()))?;
@@ -143,11 +146,15 @@ pub(crate) fn read(path: &Path) -> Outcome<Loaded> {
     let directory = absolute.parent().unwrap_or(Path::new("/"));
     config.credentials = directory.join(expand(config.credentials));
     if let Some(node) = &mut config.node {
+        for name in [&node.machine, &node.rack, &node.site].into_iter().flatten() {
+            dfs_common::location::check_domain_name(name).map_err(|error| failed(error.detail))?;
+        }
         node.data = directory.join(expand(node.data.clone()));
         for file in node.wrapper.iter_mut().flat_map(files_of) {
             *file = expand(file.clone());
         }
     }
+    dfs_net::names::resolve_all(&mut config);
     Ok(Loaded { path: absolute, config })
 }
 
@@ -193,19 +200,23 @@ pub(crate) fn write(path: &Path, config: &ClusterConfig) -> anyhow::Result<()> {
 
 /// Changes a metadata or key server's address in a file, and in its own file also the address
 /// where it listens. Leaves everything else as people wrote it. Returns whether anything changed.
-pub(crate) fn move_server(path: &Path, server: NodeName, address: SocketAddr) -> anyhow::Result<bool> {
+pub(crate) fn move_server(path: &Path, server: NodeName, to: &HostPort) -> anyhow::Result<bool> {
     let text = read_text(path, TEXT_MAX_BYTES).with_context(|| format!("cannot read {}", path.display()))?;
     let mut file: toml_edit::DocumentMut = text.parse().with_context(|| path.display().to_string())?;
-    let address = address.to_string();
     let mut changed = false;
-    let mut set = |table: &mut toml_edit::Table, key: &str| {
-        if let Some(value) = table.get_mut(key).and_then(toml_edit::Item::as_value_mut)
-            && value.as_str() != Some(address.as_str())
-        {
-            let decor = value.decor().clone();
-            *value = toml_edit::Value::from(address.as_str());
-            *value.decor_mut() = decor;
-            changed = true;
+    let mut set = |table: &mut toml_edit::Table, key: &str, text: Option<String>| {
+        let present = table.get(key).and_then(toml_edit::Item::as_value);
+        if present.and_then(toml_edit::Value::as_str) == text.as_deref() {
+            return;
+        }
+        changed = true;
+        let decor = present.map(|value| value.decor().clone()).unwrap_or_default();
+        match text.map(toml_edit::Value::from) {
+            Some(mut value) => {
+                *value.decor_mut() = decor;
+                table[key] = value.into();
+            }
+            None => drop(table.remove(key)),
         }
     };
     let servers = file
@@ -214,13 +225,14 @@ pub(crate) fn move_server(path: &Path, server: NodeName, address: SocketAddr) ->
     for table in servers.into_iter().flat_map(toml_edit::ArrayOfTables::iter_mut) {
         let id = table.get("id").and_then(toml_edit::Item::as_integer);
         if id.and_then(|id| u64::try_from(id).ok()) == Some(server.number) {
-            set(table, "address");
+            set(table, "address", Some(to.to_string()));
         }
     }
     if let Some(node) = file.get_mut("node").and_then(toml_edit::Item::as_table_mut) {
         let name = node.get("name").and_then(toml_edit::Item::as_str);
         if name == Some(server.to_string().as_str()) {
-            set(node, "listen");
+            set(node, "listen", Some(to.to_bind().to_string()));
+            set(node, "host", to.host.clone());
         }
     }
     if changed {
@@ -234,7 +246,6 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use dfs_common::config::MetaServer;
 
     #[test]
     fn a_moved_server_is_changed_and_nothing_else() {
@@ -243,14 +254,14 @@ mod tests {
         let text = "# ours\n[node]\nname = \"meta-2\" # rack 4\nlisten = \"10.0.0.2:7\"  # here\n\n[[meta]]\nid = 1\naddress = \"10.0.0.1:7\"\n\n\
                     [[meta]]\nid = 2\naddress = \"10.0.0.2:7\"\n";
         fs::write(&path, text).unwrap();
-        let to: SocketAddr = "10.0.0.9:8".parse().unwrap();
-        assert!(move_server(&path, dfs_common::MetaId(2).into(), to).unwrap());
+        let to: HostPort = "10.0.0.9:8".parse().unwrap();
+        assert!(move_server(&path, dfs_common::MetaId(2).into(), &to).unwrap());
         assert_eq!(
             fs::read_to_string(&path).unwrap(),
             text.replace("10.0.0.2:7", "10.0.0.9:8")
         );
-        assert!(!move_server(&path, dfs_common::MetaId(2).into(), to).unwrap());
-        assert!(move_server(&path, dfs_common::MetaId(1).into(), "10.0.0.7:7".parse().unwrap()).unwrap());
+        assert!(!move_server(&path, dfs_common::MetaId(2).into(), &to).unwrap());
+        assert!(move_server(&path, dfs_common::MetaId(1).into(), &"10.0.0.7:7".parse().unwrap()).unwrap());
         let now = fs::read_to_string(&path).unwrap();
         assert!(
             now.contains("listen = \"10.0.0.9:8\"") && now.contains("\"10.0.0.7:7\""),
@@ -262,27 +273,17 @@ mod tests {
     fn paths_are_relative_to_the_file_and_wrong_keys_are_named() {
         let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("node.toml");
+        let at = |address: &str| address.parse::<HostPort>().unwrap();
         let config = ClusterConfig {
-            cluster: "ab".repeat(16),
-            credentials: "credentials".into(),
-            cipher_library: dfs_common::config::CipherLibrary::default(),
-            node: Some(NodeSection {
-                name: "storage-1".into(),
-                listen: "127.0.0.1:7200".parse().unwrap(),
-                advertise: None,
-                data: "data".into(),
-                metrics: None,
-                capacity_bytes: None,
-                scrub_mib_per_s: None,
-                snapshot_every: None,
-                pacing: None,
-                wrapper: None,
-            }),
-            meta: vec![MetaServer {
-                id: 1,
-                address: "127.0.0.1:7100".parse().unwrap(),
-            }],
-            keys: Vec::new(),
+            node: Some(NodeSection::new(
+                "storage-1".parse().unwrap(),
+                &at("127.0.0.1:7200"),
+                "data".into(),
+            )),
+            ..ClusterConfig::new(
+                dfs_common::ClusterId([0xab; 16]),
+                [("meta-1".parse().unwrap(), at("127.0.0.1:7100"))],
+            )
         };
         write(&path, &config).unwrap();
         let loaded = read(&path).unwrap();

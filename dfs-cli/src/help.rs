@@ -21,8 +21,11 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Servers",
         &[
-            "init",
+            "bootstrap",
             "join",
+            "machine",
+            "init",
+            "serve",
             "meta",
             "storage",
             "keys",

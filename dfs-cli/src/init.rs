@@ -14,11 +14,10 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
-use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer, NodeSection};
+use dfs_common::config::{CipherLibrary, ClusterConfig, HostPort, NodeSection};
 use dfs_common::{CertificateIssue, ClusterId, NodeName, Role};
 use dfs_crypto::certificate::{CertificateAuthority, Credentials};
 use dfs_crypto::term::{Renewal, Term};
@@ -29,7 +28,7 @@ use crate::config::{self, ADMIN_CREDENTIALS};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE, make_directory};
 use crate::moment::now;
-use crate::output;
+use crate::{addresses, output};
 
 /// Placeholder for the node's name in `--data`.
 const NAME_PLACEHOLDER: &str = "{}";
@@ -40,13 +39,7 @@ const FIRST_ISSUE: CertificateIssue = CertificateIssue(0);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) id: u64,
-    pub(crate) address: SocketAddr,
-}
-
-impl From<&Member> for MetaServer {
-    fn from(&Member { id, address }: &Member) -> Self {
-        Self { id, address }
-    }
+    pub(crate) address: HostPort,
 }
 
 /// The servers of a new cluster.
@@ -57,19 +50,30 @@ pub(crate) struct Members {
     pub(crate) keys: Vec<Member>,
 }
 
-pub(crate) fn run(arguments: &InitArgs) -> Outcome {
-    let meta = parse_members(&arguments.meta)?;
-    let storage = parse_members(&arguments.storage)?;
-    let keys = parse_members(&arguments.keys)?;
-    let mut addresses = BTreeSet::new();
-    if !meta
-        .iter()
-        .chain(&storage)
-        .chain(&keys)
-        .all(|member| addresses.insert(member.address))
-    {
-        return Err(Failure::usage("two nodes have the same address; each needs its own"));
+impl Members {
+    fn named(&self) -> impl Iterator<Item = (NodeName, HostPort)> + '_ {
+        let roles = [
+            (Role::Meta, &self.meta),
+            (Role::Storage, &self.storage),
+            (Role::Keys, &self.keys),
+        ];
+        roles.into_iter().flat_map(|(role, members)| named(role, members))
     }
+}
+
+pub(crate) fn named(role: Role, members: &[Member]) -> impl Iterator<Item = (NodeName, HostPort)> + '_ {
+    members
+        .iter()
+        .map(move |member| (NodeName::new(role, member.id), member.address.clone()))
+}
+
+pub(crate) fn run(arguments: &InitArgs) -> Outcome {
+    let members = Members {
+        meta: parse_members(&arguments.meta)?,
+        storage: parse_members(&arguments.storage)?,
+        keys: parse_members(&arguments.keys)?,
+    };
+    addresses::check_together(members.named().map(|(name, at)| (name, at.address)))?;
     let directory = std::path::absolute(&arguments.directory)?;
     if files::is_empty(&directory).is_ok_and(|empty| !empty) {
         return Err(Failure::new(format!(
@@ -77,8 +81,7 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
             directory.display()
         )));
     }
-    let has_keys = !keys.is_empty();
-    create(&directory, &Members { meta, storage, keys }, arguments.data.as_deref())?;
+    create(&directory, &members, arguments.data.as_deref())?;
     output::line(&format!("A new cluster is in {}. Next:", directory.display()));
     output::line("  1. copy nodes/NAME to each machine, keep its files readable by the server alone");
     output::line("  2. there: dfs meta --config node.toml, or the same with dfs storage or dfs keys");
@@ -87,7 +90,7 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
         directory.display()
     ));
     output::line("Keep ca/ and root.key safe: anybody who has them can make credentials, and nobody can without them.");
-    if has_keys {
+    if !members.keys.is_empty() {
         output::line("No file can be read without the key servers' data. Back it up: dfs keys backup --automatic DIR");
     }
     Ok(Code::Ok)
@@ -95,17 +98,25 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
 
 /// Writes everything, `cluster.toml` last, so that a directory that contains it is complete.
 pub(crate) fn create(directory: &Path, members: &Members, data: Option<&str>) -> anyhow::Result<()> {
+    let file = create_members(directory, members, &|cluster, name, at| {
+        Ok(node_file(cluster, name, at, data))
+    })?;
+    config::write(&directory.join(CLUSTER_FILE), &file)
+}
+
+/// Makes the configuration of a server from that of its cluster.
+type NodeFile<'a> = &'a dyn Fn(&ClusterConfig, NodeName, &HostPort) -> anyhow::Result<ClusterConfig>;
+
+/// Writes everything but `cluster.toml`, whose content it returns.
+pub(crate) fn create_members(
+    directory: &Path,
+    members: &Members,
+    node_file: NodeFile<'_>,
+) -> anyhow::Result<ClusterConfig> {
     let mut id = [0_u8; 16];
     getrandom::fill(&mut id).map_err(|error| anyhow!("no randomness: {error}"))?;
     let cluster = ClusterId(id);
-    let file = ClusterConfig {
-        cluster: cluster.to_string(),
-        credentials: "credentials".into(),
-        cipher_library: CipherLibrary::default(),
-        node: None,
-        meta: members.meta.iter().map(MetaServer::from).collect(),
-        keys: members.keys.iter().map(MetaServer::from).collect(),
-    };
+    let file = ClusterConfig::new(cluster, members.named().filter(|(name, _)| name.role != Role::Storage));
     let authority = CertificateAuthority::generate(cluster).context("certificate authority")?;
     let root = RootKey::generate().context("root key")?;
     save_authority(&authority, &root, directory)?;
@@ -123,55 +134,24 @@ pub(crate) fn create(directory: &Path, members: &Members, data: Option<&str>) ->
         }
     }
 
-    for (role, members) in [
-        (Role::Meta, &members.meta),
-        (Role::Storage, &members.storage),
-        (Role::Keys, &members.keys),
-    ] {
-        for member in members {
-            let name = NodeName::new(role, member.id);
-            let home = directory.join("nodes").join(name.to_string());
-            let root = (role == Role::Meta).then_some(&root);
-            if role == Role::Keys {
-                give_authority(&authority, &home.join("credentials"))?;
-            }
-            write_node(
-                &home,
-                &certify(&authority, (name, FIRST_ISSUE), &file)?,
-                root,
-                &node_file(&file, name, member.address, data),
-            )?;
+    for (name, at) in members.named() {
+        let home = directory.join("nodes").join(name.to_string());
+        let root = (name.role == Role::Meta).then_some(&root);
+        if name.role == Role::Keys {
+            give_authority(&authority, &home.join("credentials"))?;
         }
+        let credentials = certify(&authority, (name, FIRST_ISSUE), &file)?;
+        write_node(&home, &credentials, root, &node_file(&file, name, &at)?)?;
     }
-    config::write(&directory.join(CLUSTER_FILE), &file)
+    Ok(file)
 }
 
-pub(crate) fn node_file(
-    cluster: &ClusterConfig,
-    name: NodeName,
-    address: SocketAddr,
-    data: Option<&str>,
-) -> ClusterConfig {
-    let data = data.map_or_else(
-        || "data".to_owned(),
-        |data| data.replace(NAME_PLACEHOLDER, &name.to_string()),
-    );
-    let node = NodeSection {
-        name: name.to_string(),
-        listen: address,
-        advertise: None,
-        data: PathBuf::from(data),
-        metrics: None,
-        capacity_bytes: None,
-        scrub_mib_per_s: None,
-        snapshot_every: None,
-        pacing: None,
-        wrapper: None,
-    };
+pub(crate) fn node_file(cluster: &ClusterConfig, name: NodeName, at: &HostPort, data: Option<&str>) -> ClusterConfig {
+    let data = data.unwrap_or("data").replace(NAME_PLACEHOLDER, &name.to_string());
     ClusterConfig {
         credentials: "credentials".into(),
         cipher_library: CipherLibrary::default(),
-        node: Some(node),
+        node: Some(NodeSection::new(name, at, data.into())),
         ..cluster.clone()
     }
 }
@@ -194,15 +174,10 @@ pub(crate) fn add_storage(directory: &Path, member: &Member, data: Option<&str>)
             home.display()
         )));
     }
-    let taken = cluster.meta.iter().any(|server| server.address == member.address);
-    if taken {
-        return Err(Failure::usage(format!(
-            "a metadata server already has the address {}",
-            member.address
-        )));
-    }
+    let all = cluster.servers().chain([(name, member.address.clone())]);
+    addresses::check_together(all.map(|(name, at)| (name, at.address)))?;
     let credentials = certify(&authority(directory)?, (name, FIRST_ISSUE), &cluster)?;
-    let file = node_file(&cluster, name, member.address, data);
+    let file = node_file(&cluster, name, &member.address, data);
     write_node(&home, &credentials, None, &file)?;
     Ok(home)
 }
@@ -223,7 +198,7 @@ pub(crate) fn write_key_server(
         &home,
         &credentials,
         None,
-        &node_file(cluster, name, member.address, data),
+        &node_file(cluster, name, &member.address, data),
     )?;
     Ok(home)
 }
@@ -322,11 +297,7 @@ pub(crate) fn parse_member(text: &str) -> Outcome<Member> {
     if id == 0 {
         return Err(wrong("ids start at 1"));
     }
-    let mut found = address.to_socket_addrs().map_err(|error| wrong(&error.to_string()))?;
-    let address = found.next().ok_or_else(|| wrong("the host has no address"))?;
-    if address.port() == 0 {
-        return Err(wrong("the port is 0"));
-    }
+    let address = addresses::parse(address).map_err(|why| wrong(&why))?;
     Ok(Member { id, address })
 }
 
@@ -337,7 +308,7 @@ mod tests {
     #[test]
     fn members_are_checked() {
         let good = parse_member("2=127.0.0.1:7100").unwrap();
-        assert_eq!((good.id, good.address.port()), (2, 7100));
+        assert_eq!((good.id, good.address.address.port()), (2, 7100));
         for bad in [
             "",
             "127.0.0.1:1",

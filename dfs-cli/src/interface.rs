@@ -113,6 +113,12 @@ fn configuration_keys_are_those_of_the_list() {
                 name: String::new(),
                 listen: address,
                 advertise: Some(address),
+                host: Some(String::new()),
+                machine: Some(String::new()),
+                rack: Some(String::new()),
+                site: Some(String::new()),
+                data_must_exist: true,
+                stand_in: true,
                 data: "/".into(),
                 metrics: Some(address),
                 capacity_bytes: Some(1),
@@ -123,6 +129,8 @@ fn configuration_keys_are_those_of_the_list() {
             }),
             meta: vec![MetaServer { id: 1, address }],
             keys: vec![MetaServer { id: 1, address }],
+            names: [].into(),
+            follow_moves: true,
         };
         let written = toml::Value::try_from(&config).unwrap();
         keys("", &written, &mut found);
@@ -132,4 +140,11 @@ fn configuration_keys_are_those_of_the_list() {
         keys("cipher_library", &toml::Value::try_from(library).unwrap(), &mut found);
     }
     dfs_interface::check("configuration key", &found);
+    let manual = include_str!("../../docs/CONFIGURATION.md");
+    for key in found.iter().filter_map(|line| line.split(' ').next()) {
+        assert!(
+            manual.contains(&format!("`{key}`")),
+            "docs/CONFIGURATION.md lacks {key}"
+        );
+    }
 }

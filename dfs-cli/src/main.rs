@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "rules for the product"))]
 
 mod access;
+mod addresses;
 mod again;
 mod args;
 mod audit;
@@ -18,7 +19,9 @@ mod config;
 mod conflicts;
 mod console;
 mod credentials;
+mod daemon;
 mod dev;
+mod disks;
 mod failure;
 mod files;
 mod guard;
@@ -35,12 +38,13 @@ mod lock;
 mod log_bound;
 mod log_file;
 mod log_line;
+mod machine;
 mod members;
-
 mod metrics;
 mod moment;
 mod mount_work;
 mod mounting;
+mod moves;
 mod names;
 mod node;
 mod observe;
@@ -63,6 +67,7 @@ mod servers;
 mod session;
 mod sla;
 mod status;
+mod stopping;
 mod swap;
 mod sync;
 mod token;
@@ -91,7 +96,10 @@ fn command(cli: &Cli) -> Outcome {
         Verb::GuardMount(arguments) => guard::run(arguments),
         Verb::Import(arguments) => import::run(arguments),
         Verb::RunTied(arguments) => import::run_tied(arguments),
+        Verb::Bootstrap(arguments) => machine::bootstrap(arguments),
+        Verb::Machine(verb) => machine::run(verb),
         Verb::Init(arguments) => init::run(arguments),
+        Verb::Serve(arguments) => serve::any(arguments, &cli.tracing),
         Verb::Meta(arguments) => match (&arguments.verb, &arguments.serve) {
             (Some(verb), _) => servers::run(dfs_common::Role::Meta, verb),
             (None, Some(serve)) => serve::meta(serve, &cli.tracing),

@@ -3,19 +3,18 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use dfs_chain::{ChainEvent, next_chain, way_out};
+use dfs_chain::way_out;
 use dfs_client::AdminClient;
 use dfs_common::wire::meta::{ClusterStatus, NodeAction};
 use dfs_common::{ChainId, ChainInfo, NodeName, Role, StorageId};
 use dfs_health::chain_list;
-use dfs_planner::Impact;
 use serde::Serialize;
 
 use crate::args::{ClusterArgs, NodeVerb, ShowArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::init;
 use crate::names::storage_name;
-use crate::output::{self, Table};
+use crate::output;
 use crate::runtime::block_on;
 use crate::status;
 
@@ -78,9 +77,9 @@ pub(crate) fn run(verb: &NodeVerb) -> Outcome {
         NodeVerb::OkToStop { names, show } => {
             let nodes = names
                 .iter()
-                .map(|name| storage(name))
+                .map(|name| storage(name).map(NodeName::from))
                 .collect::<Outcome<BTreeSet<_>>>()?;
-            block_on(ok_to_stop(&nodes, show))
+            block_on(crate::stopping::check(|_| Ok(nodes), show))
         }
     }
 }
@@ -180,6 +179,7 @@ fn member_of(status: &ClusterStatus, node: StorageId) -> Vec<ChainId> {
 #[derive(Debug, Serialize)]
 struct NodeView {
     name: String,
+    machine: Option<String>,
     address: String,
     alive: bool,
     duty: String,
@@ -199,6 +199,7 @@ async fn show_one(node: StorageId, show: &ShowArgs) -> Outcome {
     let chains = member_of(&known, node);
     let view = NodeView {
         name: name.clone(),
+        machine: status::machine_of(&known, node.into()),
         address: info.address.to_string(),
         alive: info.alive,
         duty: status::duty(info.duty).to_owned(),
@@ -222,74 +223,6 @@ async fn show_one(node: StorageId, show: &ShowArgs) -> Outcome {
     })
 }
 
-/// What stopping nodes would do to one chain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-struct ChainImpact {
-    chain: u32,
-    /// Replicas that stay in sync without the nodes.
-    left: usize,
-    consequence: &'static str,
-}
-
-#[derive(Debug, Serialize)]
-struct OkToStop {
-    ok: bool,
-    effects: Vec<ChainImpact>,
-}
-
-/// Chains that would refuse writes, or not answer at all, without these nodes. Pure.
-fn effects(status: &ClusterStatus, nodes: &BTreeSet<StorageId>) -> Vec<ChainImpact> {
-    let downs: Vec<ChainEvent> = nodes.iter().map(|&node| ChainEvent::Down(node)).collect();
-    let chains = status.routing.chains.values();
-    let judged = chains.filter_map(|chain| {
-        // A chain without any of these nodes does not depend on them.
-        nodes.iter().find(|&&node| chain.state_of(node).is_some())?;
-        let left = next_chain(chain, &downs).as_ref().unwrap_or(chain).serving().count();
-        let consequence = match Impact::on_chain(left)? {
-            Impact::WritesWait => "writes would wait",
-            Impact::Unreadable | Impact::Halts => "no data could be read or written",
-        };
-        Some(ChainImpact {
-            chain: chain.id.get(),
-            left,
-            consequence,
-        })
-    });
-    judged.collect()
-}
-
-async fn ok_to_stop(nodes: &BTreeSet<StorageId>, show: &ShowArgs) -> Outcome {
-    let client = status::connect(&show.cluster).await?;
-    let known = client.status().await?;
-    client.close().await;
-    if let Some(unknown) = nodes.iter().find(|node| !known.routing.nodes.contains_key(node)) {
-        let name = storage_name(*unknown);
-        return Err(Failure::new(format!("{name} is not in the cluster; see: dfs status")));
-    }
-    let effects = effects(&known, nodes);
-    let view = OkToStop {
-        ok: effects.is_empty(),
-        effects,
-    };
-    output::print(show.output, &view, || {
-        if view.ok {
-            output::line("yes: every chain can be read and written without them");
-            return;
-        }
-        let mut table = Table::new(&["CHAIN", "LEFT IN SYNC", "CONSEQUENCE"]);
-        for effect in &view.effects {
-            table.row([
-                effect.chain.to_string(),
-                effect.left.to_string(),
-                effect.consequence.to_owned(),
-            ]);
-        }
-        table.print();
-        output::line("no: wait until more replicas are in sync (dfs health detail), or stop fewer at a time");
-    })?;
-    Ok(if view.ok { Code::Ok } else { Code::Degraded })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -304,16 +237,5 @@ mod tests {
                 "{wrong:?}"
             );
         }
-    }
-
-    #[test]
-    fn stopping_too_many_is_seen_before() {
-        let status = status::tests::healthy();
-        let set = |nodes: &[u32]| nodes.iter().map(|&node| StorageId(node)).collect::<BTreeSet<_>>();
-        assert_eq!(effects(&status, &set(&[2])), []);
-        assert_eq!(effects(&status, &set(&[4])), [], "in no chain");
-        let two = effects(&status, &set(&[1, 2]));
-        assert!(two.iter().all(|effect| effect.left < 2) && two.len() == 1, "{two:?}");
-        assert_eq!(effects(&status, &set(&[1, 2, 3]))[0].left, 0);
     }
 }

@@ -20,9 +20,11 @@ use crate::{help, mounting, output};
 
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>, command: fn(&Cli) -> Outcome) -> ExitCode {
     let arguments: Vec<_> = arguments.collect();
-    let as_mount_helper = arguments
-        .first()
-        .is_some_and(|name| Path::new(name).file_name().is_some_and(|name| name == "mount.dfs"));
+    let as_mount_helper = arguments.first().is_some_and(|name| {
+        Path::new(name)
+            .file_name()
+            .is_some_and(|name| name == "mount.dfs" || name == "mount.fuse.dfs")
+    });
     let parsed = if as_mount_helper {
         mounting::helper_arguments(&arguments)
             .and_then(|arguments| parse(arguments).map_err(|error| Failure::usage(error.to_string())))
@@ -74,7 +76,7 @@ fn start_log(cli: &Cli) -> Outcome<()> {
     let default = match cli.verb {
         Verb::Meta(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
         Verb::Keys(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
-        Verb::Storage(_) => SERVER_LOG,
+        Verb::Storage(_) | Verb::Serve(_) => SERVER_LOG,
         Verb::Mount(ref mount) if mount.foreground => MOUNT_LOG,
         _ => "off",
     };

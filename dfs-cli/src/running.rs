@@ -83,13 +83,14 @@ fn parse(process: Process, words: &[String], directory: &Path) -> Option<Running
         return None;
     }
     let cli = Cli::try_parse_from(words).ok()?;
-    let has_token = matches!(&cli.verb, Verb::Mount(mount) if mount.token.is_some());
+    let has_token =
+        matches!(&cli.verb, Verb::Mount(mount) if mounting::Settings::of(mount).is_ok_and(|it| it.token.is_some()));
     let (config, mount_point, metrics) = match cli.verb {
         Verb::Mount(mount) if mount.foreground => {
-            let metrics = mounting::metrics_address(&mount).ok()?;
+            let metrics = mounting::Settings::of(&mount).ok()?.metrics;
             (mount.cluster.cluster, Some(mount.mount_point), metrics)
         }
-        Verb::Storage(serve) => (Some(serve.config), None, serve.metrics),
+        Verb::Storage(serve) | Verb::Serve(serve) => (Some(serve.config), None, serve.metrics),
         Verb::Meta(meta) => {
             let serve = meta.serve?;
             (Some(serve.config), None, serve.metrics)

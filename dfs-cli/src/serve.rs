@@ -4,10 +4,12 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::io::Write;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
+use dfs_common::config::NodeSection;
 use dfs_common::{ErrorCode, NodeName, Role};
 use dfs_consensus::room::Room;
 use dfs_crypto::certificate::Credentials;
@@ -21,13 +23,21 @@ use crate::again::CONDEMNED;
 use crate::args::{ServeArgs, TraceArgs};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
-use crate::{again, files, lateness, metrics, process, runtime, swap};
+use crate::{addresses, again, daemon, disks, lateness, metrics, moves, process, runtime, swap};
+
+pub(crate) fn any(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
+    match config::node_of(&config::read(&arguments.config)?)?.node_name()?.role {
+        Role::Meta => meta(arguments, tracing),
+        Role::Keys => keys(arguments, tracing),
+        _ => storage(arguments, tracing),
+    }
+}
 
 pub(crate) fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let protection = swap::protect();
     let loaded = prepare(arguments, tracing, Role::Meta)?;
     let node = config::node_of(&loaded)?;
-    files::make_private_directory(&node.data)?;
+    let ended_for_good = CancellationToken::new();
     let options = MetaOptions {
         config: loaded.config.clone(),
         credentials: loaded.config.credentials.clone(),
@@ -39,13 +49,14 @@ pub(crate) fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let ended = runtime::block_on(async {
         lateness::watch(lateness::SERVER_PAUSE);
         let descriptors = runtime::raise_descriptors();
-        let shutdown = on_signal()?;
+        let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
         let data = options.data.clone();
         if !rest(&shutdown).await || !wait_for_room(&data, &shutdown).await {
             return Ok(Ok(()));
         }
         let (ended, rest) = match MetaServer::start(options).await {
             Ok(server) => {
+                say_ready(arguments);
                 runtime::log_descriptors(descriptors);
                 protection.log();
                 metrics::export(Role::Meta, address, server.readings());
@@ -69,6 +80,7 @@ pub(crate) fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
         Ok(ended)
     })?;
     match ended {
+        _ if ended_for_good.is_cancelled() => leave(&loaded),
         Ok(()) => Ok(Code::Ok),
         // The next start finds what the disk has damaged, and repairs it from the other servers.
         Err(error) if error.code == ErrorCode::Poisoned && lacked_space(&error) => {
@@ -85,15 +97,16 @@ pub(crate) fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let protection = swap::protect();
     let loaded = prepare(arguments, tracing, Role::Keys)?;
     let node = config::node_of(&loaded)?;
-    files::make_private_directory(&node.data)?;
+    let ended_for_good = CancellationToken::new();
     let ended = runtime::block_on(async {
         lateness::watch(lateness::SERVER_PAUSE);
         let descriptors = runtime::raise_descriptors();
-        let shutdown = on_signal()?;
+        let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
         if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
             return Ok(Ok(()));
         }
         let server = KeyServer::start(&loaded.config, node, arguments.listen.unwrap_or(node.listen)).await?;
+        say_ready(arguments);
         runtime::log_descriptors(descriptors);
         protection.log();
         metrics::export(Role::Keys, arguments.metrics.or(node.metrics), |_| {});
@@ -106,6 +119,7 @@ pub(crate) fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
         Ok(ended)
     })?;
     match ended {
+        _ if ended_for_good.is_cancelled() => leave(&loaded),
         Ok(()) => Ok(Code::Ok),
         Err(error) if again::is_allowed() => Err(again::start(&error.detail, None)),
         Err(error) => Err(error.into()),
@@ -115,13 +129,13 @@ pub(crate) fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
 pub(crate) fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let loaded = prepare(arguments, tracing, Role::Storage)?;
     let node = config::node_of(&loaded)?;
-    files::make_private_directory(&node.data)?;
+    let ended_for_good = CancellationToken::new();
     let options = StorageOptions {
         config: loaded.config.clone(),
         credentials: loaded.config.credentials.clone(),
         data: node.data.clone(),
         listen: arguments.listen.unwrap_or(node.listen),
-        advertise: node.advertise,
+        advertise: advertised(node)?,
         capacity_bytes: node.capacity_bytes,
         condemned: std::env::var(CONDEMNED).ok(),
         ends_on_fault: again::is_allowed(),
@@ -131,7 +145,7 @@ pub(crate) fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let ended = runtime::block_on(async {
         lateness::watch(lateness::SERVER_PAUSE);
         let descriptors = runtime::raise_descriptors();
-        let shutdown = on_signal()?;
+        let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
         let (condemned, may_start_again) = (options.condemned.clone(), options.ends_on_fault);
         let data = options.data.clone();
         if !rest(&shutdown).await {
@@ -168,6 +182,7 @@ pub(crate) fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
             Err(error) => return Err(error.into()),
         };
         again::store_is_open();
+        say_ready(arguments);
         runtime::log_descriptors(descriptors);
         metrics::export(Role::Storage, address, server.readings());
         let ended = server.run_until(shutdown.clone()).await?;
@@ -189,6 +204,69 @@ pub(crate) fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
             Err(again::start_uncounted(&reason, condemned))
         }
     }
+}
+
+/// A server that waits for its disk, or reads a large index, must not hold up the machine's boot.
+const READY_WITHIN: Duration = Duration::from_secs(20);
+
+/// A token that a signal cancels, or the end of this server's place in the cluster.
+fn until_stopped(
+    loaded: &Loaded,
+    arguments: &ServeArgs,
+    ended_for_good: &CancellationToken,
+) -> Outcome<CancellationToken> {
+    let arguments = arguments.clone();
+    tokio::spawn(async move {
+        tokio::time::sleep(READY_WITHIN).await;
+        say_ready(&arguments);
+    });
+    moves::begin(loaded, config::node_of(loaded)?.node_name()?, ended_for_good.clone());
+    cancel_on_signal(ended_for_good.child_token())
+}
+
+/// A stand-in has done its work when it is replaced. Any other server keeps its data.
+fn leave(loaded: &Loaded) -> Outcome {
+    let node = config::node_of(loaded)?;
+    if node.stand_in {
+        for directory in [&node.data, &loaded.config.credentials] {
+            fs::remove_dir_all(directory).with_context(|| format!("cannot remove {}", directory.display()))?;
+        }
+        fs::remove_file(&loaded.path)?;
+    }
+    Ok(Code::Ok)
+}
+
+fn say_ready(arguments: &ServeArgs) {
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!(%error, "systemd is not told that this server runs");
+    }
+    if arguments.say_ready {
+        daemon::say_ready();
+    }
+}
+
+/// The address of a storage node for others, if it is not the one on which it listens.
+fn advertised(node: &NodeSection) -> Outcome<Option<SocketAddr>> {
+    let Some(host) = node
+        .host
+        .as_ref()
+        .filter(|_| node.advertise.is_none() && node.listen.ip().is_unspecified())
+    else {
+        return Ok(node.advertise);
+    };
+    let (like, port) = (node.listen.ip(), node.listen.port());
+    // The name service may be down, or start later. The node goes on asking it.
+    let own = |_| {
+        dfs_net::machine::addresses()
+            .into_iter()
+            .map(|ip| SocketAddr::new(ip, port))
+            .collect()
+    };
+    let found = dfs_net::names::resolve(host, port).unwrap_or_else(own);
+    let chosen = dfs_net::names::choose(&found, Some(like));
+    Ok(Some(chosen.with_context(|| {
+        format!("{host} does not resolve, and this machine has no address")
+    })?))
 }
 
 /// Rests before the start if there were several panics. `false`: the server must stop.
@@ -291,6 +369,8 @@ fn prepare(arguments: &ServeArgs, tracing: &TraceArgs, role: Role) -> Outcome<Lo
         )));
     }
     check_credentials(&loaded, name)?;
+    addresses::check_reach(&loaded.config, (name, arguments.listen.unwrap_or(node.listen)))?;
+    disks::prepare(node)?;
     if arguments.own_session {
         process::leave_session();
     }
@@ -316,7 +396,10 @@ fn check_credentials(loaded: &Loaded, name: NodeName) -> Outcome<()> {
 
 /// A token that SIGTERM and SIGINT cancel.
 pub(crate) fn on_signal() -> Outcome<CancellationToken> {
-    let token = CancellationToken::new();
+    cancel_on_signal(CancellationToken::new())
+}
+
+fn cancel_on_signal(token: CancellationToken) -> Outcome<CancellationToken> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let cancel = token.clone();

@@ -2,12 +2,11 @@
 //! its machine.
 
 use std::fs;
-use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dfs_client::AdminClient;
-use dfs_common::config::ClusterConfig;
+use dfs_common::config::{ClusterConfig, HostPort};
 use dfs_common::{CertificateIssue, MetaId, MetaPlace, NodeName, Role};
 use dfs_crypto::Keyring;
 
@@ -15,7 +14,7 @@ use crate::args::{ClusterArgs, ServerVerb};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
 use crate::runtime::block_on;
-use crate::{config, init, output};
+use crate::{addresses, config, init, output};
 
 pub(crate) fn run(role: Role, verb: &ServerVerb) -> Outcome {
     match verb {
@@ -46,10 +45,9 @@ fn server(role: Role, name: &str) -> Outcome<NodeName> {
     })
 }
 
-fn resolve(address: &str) -> Outcome<SocketAddr> {
-    let wrong = |why: &str| Failure::usage(format!("{address:?} is not HOST:PORT, such as 10.0.0.1:7100: {why}"));
-    let mut found = address.to_socket_addrs().map_err(|error| wrong(&error.to_string()))?;
-    found.next().ok_or_else(|| wrong("the host has no address"))
+fn resolve(address: &str) -> Outcome<HostPort> {
+    let wrong = |why| Failure::usage(format!("{address:?} is not HOST:PORT, such as 10.0.0.1:7100: {why}"));
+    addresses::parse(address).map_err(wrong)
 }
 
 /// The lowest certificate issue that is accepted from the server now.
@@ -76,15 +74,24 @@ async fn announce(client: &AdminClient, name: NodeName, place: MetaPlace) -> Out
     Ok(())
 }
 
-async fn move_to(name: NodeName, address: SocketAddr, cluster: &ClusterArgs) -> Outcome {
+async fn move_to(name: NodeName, address: HostPort, cluster: &ClusterArgs) -> Outcome {
     let loaded = config::find(cluster)?;
+    addresses::check_reach(&loaded.config, (name, address.address))?;
     let client = loaded.connect_admin().await?;
     let issue = issue_of(&client, name).await?;
-    announce(&client, name, MetaPlace { address, issue }).await?;
+    announce(
+        &client,
+        name,
+        MetaPlace {
+            address: address.address,
+            issue,
+        },
+    )
+    .await?;
     output::line(&format!(
         "{name} has the address {address} now. Running servers and clients learn it by themselves. Next:"
     ));
-    print_files(name, &change_files(&loaded.path, name, address)?);
+    print_files(name, &change_files(&loaded.path, name, &address)?);
     output::line(&format!(
         "  start {name} at that address: set `listen` in its node.toml, and keep its data directory"
     ));
@@ -92,10 +99,11 @@ async fn move_to(name: NodeName, address: SocketAddr, cluster: &ClusterArgs) -> 
     Ok(Code::Ok)
 }
 
-async fn replace(directory: &Path, name: NodeName, address: SocketAddr, data: Option<&str>) -> Outcome {
+async fn replace(directory: &Path, name: NodeName, address: HostPort, data: Option<&str>) -> Outcome {
     let directory = std::path::absolute(directory)?;
     let file = directory.join(CLUSTER_FILE);
     let loaded = config::read(&file)?;
+    addresses::check_reach(&loaded.config, (name, address.address))?;
     // Load these first, so that nothing is changed if one is missing.
     init::authority(&directory)?;
     let client = loaded.connect_admin().await?;
@@ -108,12 +116,20 @@ async fn replace(directory: &Path, name: NodeName, address: SocketAddr, data: Op
             .any(|status| status.has_files_key);
     let root = needs_root.then(|| init::root_key(&directory)).transpose()?;
     let issue = issue_of(&client, name).await?.next();
-    announce(&client, name, MetaPlace { address, issue }).await?;
-    config::move_server(&file, name, address)?;
+    announce(
+        &client,
+        name,
+        MetaPlace {
+            address: address.address,
+            issue,
+        },
+    )
+    .await?;
+    config::move_server(&file, name, &address)?;
     let home = write_successor(
         &directory,
         &config::read(&file)?.config,
-        (name, issue, address),
+        (name, issue, &address),
         data,
         |credentials| {
             match root {
@@ -125,7 +141,7 @@ async fn replace(directory: &Path, name: NodeName, address: SocketAddr, data: Op
         },
     )?;
     // Only now, so that the directory which is put aside stays as the old machine has it.
-    let changed = [vec![file.clone()], change_files(&file, name, address)?].concat();
+    let changed = [vec![file.clone()], change_files(&file, name, &address)?].concat();
     output::line(&format!(
         "The old machine of {name} is refused from now on. The directory for the new machine is {}. Next:",
         home.display()
@@ -145,7 +161,7 @@ async fn replace(directory: &Path, name: NodeName, address: SocketAddr, data: Op
 pub(crate) fn write_successor(
     directory: &Path,
     cluster: &ClusterConfig,
-    (name, issue, address): (NodeName, CertificateIssue, SocketAddr),
+    (name, issue, address): (NodeName, CertificateIssue, &HostPort),
     data: Option<&str>,
     add_keys: impl FnOnce(&Path) -> Outcome<()>,
 ) -> Outcome<PathBuf> {
@@ -190,7 +206,7 @@ pub(crate) fn write_successor(
 
 /// Updates the server's address in `file` and in the configurations beside it. Returns the files
 /// that changed.
-pub(crate) fn change_files(file: &Path, server: NodeName, address: SocketAddr) -> Outcome<Vec<PathBuf>> {
+pub(crate) fn change_files(file: &Path, server: NodeName, address: &HostPort) -> Outcome<Vec<PathBuf>> {
     let mut files = vec![file.to_path_buf()];
     if let Ok(nodes) = fs::read_dir(file.with_file_name("nodes")) {
         let mut nodes: Vec<_> = nodes.flatten().map(|node| node.path().join("node.toml")).collect();

@@ -40,6 +40,7 @@ pub(crate) struct MetaView {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct MetaMemberView {
     pub(crate) name: String,
+    pub(crate) machine: Option<String>,
     pub(crate) address: String,
     pub(crate) state: &'static str,
     pub(crate) log_index: Option<u64>,
@@ -51,6 +52,7 @@ pub(crate) struct MetaMemberView {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct KeyServerView {
     pub(crate) name: String,
+    pub(crate) machine: Option<String>,
     pub(crate) address: String,
     pub(crate) state: &'static str,
     pub(crate) log_index: Option<u64>,
@@ -60,6 +62,7 @@ pub(crate) struct KeyServerView {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct StorageView {
     pub(crate) name: String,
+    pub(crate) machine: Option<String>,
     pub(crate) address: String,
     pub(crate) state: &'static str,
     pub(crate) used_bytes: u64,
@@ -142,6 +145,10 @@ pub(crate) fn resync_view(resync: &ResyncProgress) -> ResyncView {
     }
 }
 
+pub(crate) fn machine_of(status: &ClusterStatus, server: NodeName) -> Option<String> {
+    Some(status.routing.locations.get(&server)?.machine.clone())
+}
+
 fn key_server_views(status: &ClusterStatus) -> Vec<KeyServerView> {
     let reports = || {
         status
@@ -161,6 +168,7 @@ fn key_server_views(status: &ClusterStatus) -> Vec<KeyServerView> {
             Some(_) => "follower",
         };
         KeyServerView {
+            machine: machine_of(status, name),
             name: name.to_string(),
             address: address.to_string(),
             state,
@@ -185,6 +193,7 @@ pub(crate) fn view(status: &ClusterStatus) -> StatusView {
                 .meta
                 .iter()
                 .map(|(&id, member)| MetaMemberView {
+                    machine: machine_of(status, id.into()),
                     name: meta_name(id),
                     address: member.address.to_string(),
                     state: match (member.alive, status.leader == Some(id)) {
@@ -202,6 +211,7 @@ pub(crate) fn view(status: &ClusterStatus) -> StatusView {
             .storage
             .iter()
             .map(|(&id, node)| StorageView {
+                machine: machine_of(status, id.into()),
                 name: storage_name(id),
                 address: node.address.to_string(),
                 state: match (&node.fault, &node.aside, node.alive) {
@@ -244,10 +254,14 @@ pub(crate) async fn connect(arguments: &ClusterArgs) -> Outcome<AdminClient> {
 
 /// The status. Without a leader, only what is known without one.
 pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
-    let loaded = config::find(arguments)?;
+    let mut loaded = config::find(arguments)?;
     let client = loaded.connect_admin().await?;
     let status = client.status().await;
     client.close().await;
+    if status.is_ok() && loaded.config.follow_moves {
+        // On a machine without a mount, nothing else keeps this file up to date.
+        let _ = crate::moves::follow_once(&mut loaded).await;
+    }
     match status {
         Err(error) if error.code == ErrorCode::NotLeader => Ok(StatusView {
             health: Health::Failed,
@@ -261,6 +275,7 @@ pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
                     .config
                     .meta_addresses()
                     .map(|(id, address)| MetaMemberView {
+                        machine: None,
                         name: meta_name(id),
                         address: address.to_string(),
                         state: "unknown",
@@ -312,7 +327,7 @@ fn print_tables(view: &StatusView) {
         "{} inodes, {} orphans, {} sessions\n",
         view.inodes, view.orphans, view.sessions
     ));
-    let mut meta = Table::new(&["METADATA", "STATE", "ADDRESS", "LOG INDEX", "USED", "TOTAL"]);
+    let mut meta = Table::new(&["METADATA", "STATE", "ADDRESS", "LOG INDEX", "USED", "TOTAL", "MACHINE"]);
     for member in &view.meta.members {
         meta.row([
             member.name.clone(),
@@ -323,16 +338,18 @@ fn print_tables(view: &StatusView) {
                 .map_or_else(|| "-".to_owned(), |index| index.to_string()),
             member.used_bytes.map_or_else(|| "-".to_owned(), output::bytes),
             member.total_bytes.map_or_else(|| "-".to_owned(), output::bytes),
+            output::or_dash(member.machine.as_slice()),
         ]);
     }
     meta.print();
     output::line("");
     if !view.keys.is_empty() {
-        let mut keys = Table::new(&["KEYS", "STATE", "ADDRESS", "LOG INDEX", "WRAPPER"]);
+        let mut keys = Table::new(&["KEYS", "STATE", "ADDRESS", "LOG INDEX", "WRAPPER", "MACHINE"]);
         for server in &view.keys {
             let known = [
                 server.log_index.map(|it| it.to_string()),
                 server.wrapper.map(|it| it.to_string()),
+                server.machine.clone(),
             ];
             let cells = [
                 server.name.clone(),
@@ -360,7 +377,7 @@ fn print_tables(view: &StatusView) {
 }
 
 pub(crate) fn print_storage(nodes: &[StorageView]) {
-    let mut table = Table::new(&["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL"]);
+    let mut table = Table::new(&["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL", "MACHINE"]);
     for node in nodes {
         table.row([
             node.name.clone(),
@@ -369,6 +386,7 @@ pub(crate) fn print_storage(nodes: &[StorageView]) {
             node.address.clone(),
             output::bytes(node.used_bytes),
             output::bytes(node.total_bytes),
+            output::or_dash(node.machine.as_slice()),
         ]);
     }
     table.print();
@@ -457,6 +475,7 @@ pub(crate) mod tests {
             locked_out: [].into(),
             unconfirmed: Vec::new(),
             short_trail: None,
+            slow_links: Vec::new(),
         }
     }
 

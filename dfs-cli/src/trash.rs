@@ -1,20 +1,20 @@
 //! `dfs trash`: lists and restores what was removed.
 
+mod opening;
 mod restore;
 mod tree;
 
-use std::path::Path;
-
+use self::opening::open;
+use dfs_common::TrashId;
 use dfs_common::wire::namespace::FileKind;
 use dfs_common::wire::trash::TrashEntry;
-use dfs_common::{InodeId, TrashId};
 use dfs_fuse::mounts::MountEntry;
 use serde::Serialize;
 
-use crate::args::{ClusterArgs, TrashVerb};
+use crate::args::TrashVerb;
 use crate::failure::{Code, Failure, Outcome};
 use crate::output::{self, Table};
-use crate::place::{Cluster, Place, Use};
+use crate::place::{Cluster, Use};
 use crate::runtime::block_on;
 
 use tree::Trash;
@@ -67,21 +67,6 @@ pub(crate) fn run(verb: &TrashVerb) -> Outcome {
             Ok(Code::Ok)
         }),
     }
-}
-
-/// The part of the trash that the mount of this path shows.
-async fn open(path: &Path, cluster: &ClusterArgs, wanted: Use) -> Outcome<(Place, Cluster, Trash)> {
-    let place = Place::planned(path)?;
-    // A mount reports removals a moment later.
-    let _ = crate::sync::make_durable(&place.mount.mount_point);
-    let cluster = place.connect(cluster, wanted).await?;
-    let trash = Trash::new(cluster.client.trash().await?);
-    let trash = if cluster.top == InodeId::ROOT {
-        trash
-    } else {
-        trash.placed()
-    };
-    Ok((place, cluster, trash))
 }
 
 fn view(trash: &Trash, mount: &MountEntry, entry: &TrashEntry) -> View {

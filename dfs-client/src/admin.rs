@@ -34,13 +34,12 @@ use dfs_common::{
     RoutingTable, RoutingVersion, SessionId, StorageId, ValidName,
 };
 use dfs_crypto::certificate::Credentials;
-use dfs_net::Endpoint;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::conflicts::{self, Paths};
 use crate::meta::{Leader, LeaderSearch};
-use crate::network::{ClientNetwork, local_address};
+use crate::network::{ClientNetwork, bind};
 use reason::Reason;
 pub use retirement::Retirement;
 
@@ -124,10 +123,9 @@ impl AdminClient {
     /// # Ok(())
     /// # }
     /// ```
-    pub async fn connect(config: ClusterConfig, credentials: Credentials, deadline: Duration) -> Result<Self> {
+    pub async fn connect(mut config: ClusterConfig, credentials: Credentials, deadline: Duration) -> Result<Self> {
         let cluster = config.cluster_id()?;
-        let listen = local_address(config.meta.iter().chain(&config.keys).map(|server| server.address));
-        let endpoint = Endpoint::bind(&credentials, listen).await.map_err(Error::from)?;
+        let endpoint = bind(&mut config, &credentials, None).await?;
         let network = ClientNetwork::new(endpoint);
         let leader = Arc::new(Leader::new(network.clone(), LeaderSearch::new(config.meta_addresses())));
         Ok(Self {
@@ -276,7 +274,12 @@ impl AdminClient {
         let what = || "routing".to_owned();
         let deadline = Instant::now() + self.deadline + wait;
         match self.leader.ask(&request, deadline, wait, &what).await? {
-            MetaResponse::Routing(table) => Ok(table),
+            MetaResponse::Routing(None) => Ok(None),
+            // This caller keeps no table to apply differences to.
+            MetaResponse::Routing(Some(update)) => match update.applied_to(&RoutingTable::default()) {
+                Some(table) => Ok(Some(Arc::unwrap_or_clone(table))),
+                None => Box::pin(self.routing(RoutingVersion(0), Duration::ZERO)).await,
+            },
             _ => Err(mismatch("metadata server")),
         }
     }

@@ -1,17 +1,36 @@
 //! What a tool needs to get a certificate from the key service (docs/design/access.md).
 
-use dfs_common::Result;
-use dfs_common::config::ClusterConfig;
-use dfs_crypto::Credentials;
-use dfs_net::Endpoint;
-pub use dfs_net::{NetError, ask_as_guest, check_expiry};
+use std::time::Duration;
 
-use crate::network::local_address;
+use dfs_common::config::ClusterConfig;
+use dfs_common::wire::machines::ServerAddresses;
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::{ErrorCode, Result, Role};
+use dfs_crypto::Credentials;
+use dfs_net::GroupLeader;
+pub use dfs_net::{NetError, ask_as_guest, check_expiry};
+use tokio::time::Instant;
+
+use crate::network::bind;
+
+const DEADLINE: Duration = Duration::from_secs(5);
+
+/// The metadata and key servers that have moved, and where they are now.
+pub async fn moved_servers(config: &ClusterConfig, credentials: &Credentials) -> Result<ServerAddresses> {
+    let endpoint = bind(&mut config.clone(), credentials, None).await?;
+    let group =
+        GroupLeader::new(endpoint.clone(), Role::Meta, config.meta_addresses()).ok_or(ErrorCode::Unreachable)?;
+    let answer = group.ask(&MetaRequest::MovedServers, Instant::now() + DEADLINE).await;
+    endpoint.close().await;
+    match answer? {
+        MetaResponse::MovedServers(moved) => Ok(moved),
+        _ => Err(ErrorCode::BadMessage.into()),
+    }
+}
 
 /// The same credentials with a new certificate. The caller saves it.
 pub async fn renew(config: &ClusterConfig, credentials: &Credentials) -> Result<Credentials> {
-    let listen = local_address(config.keys.iter().map(|server| server.address));
-    let endpoint = Endpoint::bind(credentials, listen).await?;
+    let endpoint = bind(&mut config.clone(), credentials, None).await?;
     let renewed = dfs_net::renew(&endpoint, config.key_addresses()).await;
     endpoint.close().await;
     renewed

@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::config::ClusterConfig;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Error, ErrorCode, MetaId, Reason, Result, Role, StorageId};
+use dfs_crypto::Credentials;
 use dfs_net::{BootInstant, BoxFuture, Endpoint, GroupLeader};
 use tokio::time::Instant;
 
@@ -123,6 +125,12 @@ impl ClientNetwork {
         })
     }
 
+    pub(crate) fn hear_names(&self, table: &dfs_common::RoutingTable) {
+        if let Link::Quic(endpoint) = &self.link {
+            endpoint.hear_reported_names(table);
+        }
+    }
+
     /// Takes note of revoked certificates, and of key servers that have moved.
     pub(crate) fn hear(&self, notices: &Notices) {
         if let Link::Quic(endpoint) = &self.link {
@@ -136,6 +144,22 @@ impl ClientNetwork {
         match &self.link {
             Link::Quic(endpoint) => GroupLeader::new(endpoint.clone(), role, servers),
             Link::Memory(_) => None,
+        }
+    }
+
+    /// The server that is farthest away, unless all are near.
+    pub(crate) fn farthest(&self) -> Option<dfs_common::timing::Link> {
+        match &self.link {
+            Link::Quic(endpoint) => endpoint.farthest(),
+            Link::Memory(_) => None,
+        }
+    }
+
+    /// The round trip to a metadata server. Zero if it is near.
+    pub(crate) fn distance(&self, (id, address): (MetaId, SocketAddr)) -> Duration {
+        match &self.link {
+            Link::Quic(endpoint) => endpoint.peer(id.into(), address).distance(),
+            Link::Memory(_) => Duration::ZERO,
         }
     }
 
@@ -176,16 +200,39 @@ fn note_traffic(
     dfs_tasks::activity::note_traffic((chain, node), tally);
 }
 
+/// An endpoint for a client. It resolves the host names in `config` that have no address yet.
+pub(crate) async fn bind(
+    config: &mut ClusterConfig,
+    credentials: &Credentials,
+    listen: Option<SocketAddr>,
+) -> Result<Endpoint> {
+    if config.servers().any(|(_, at)| at.address.ip().is_unspecified()) {
+        let mut resolved = config.clone();
+        let resolving = tokio::task::spawn_blocking(move || {
+            dfs_net::names::resolve_all(&mut resolved);
+            resolved
+        });
+        *config = resolving.await.map_err(|_| ErrorCode::Internal)?;
+    }
+    let listen = listen.unwrap_or_else(|| local_address(config.servers().map(|(_, at)| at.address)));
+    let endpoint = Endpoint::bind(credentials, listen).await?;
+    endpoint.hear_names(&config.names);
+    Ok(endpoint)
+}
+
 /// Any free port; on loopback if all servers are there, so that the port is not needlessly
 /// reachable from outside.
-pub(crate) fn local_address(servers: impl IntoIterator<Item = SocketAddr>) -> SocketAddr {
+fn local_address(servers: impl IntoIterator<Item = SocketAddr>) -> SocketAddr {
     let servers: Vec<_> = servers.into_iter().collect();
-    let ip = if servers.iter().all(|server| server.ip().is_loopback()) {
+    let all = |fits: fn(IpAddr) -> bool| servers.iter().all(|server| fits(server.ip()));
+    let ip = if all(|ip| ip.is_loopback() && ip.is_ipv4()) {
         IpAddr::V4(Ipv4Addr::LOCALHOST)
-    } else if servers.iter().any(SocketAddr::is_ipv6) {
-        IpAddr::V6(Ipv6Addr::UNSPECIFIED)
-    } else {
+    } else if all(|ip| ip == Ipv6Addr::LOCALHOST) {
+        IpAddr::V6(Ipv6Addr::LOCALHOST)
+    } else if all(|ip| ip.is_ipv4()) {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED)
+    } else {
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED)
     };
     SocketAddr::new(ip, 0)
 }

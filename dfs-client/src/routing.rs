@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{ChainId, Epoch, Level, RoutingTable, RoutingVersion};
+use dfs_common::wire::routing::RoutingUpdate;
+use dfs_common::{ChainId, ChainTableId, Epoch, Level, RoutingTable, RoutingVersion};
 use dfs_file::spans::KeptSpans;
 use dfs_net::group::watch_routing;
 use parking_lot::Mutex;
@@ -33,6 +34,16 @@ const NEXT_MS: u64 = 3;
 
 /// The same after a request that failed.
 const FAILED_MS: u64 = 50;
+
+#[derive(Debug, thiserror::Error)]
+#[error("this mount has not heard of chain table {0} in time")]
+struct UnknownTable(ChainTableId);
+
+impl dfs_common::Reason for UnknownTable {
+    fn code(&self) -> dfs_common::ErrorCode {
+        dfs_common::ErrorCode::Timeout
+    }
+}
 
 pub(crate) struct RoutingCache {
     table: watch::Sender<Arc<RoutingTable>>,
@@ -57,15 +68,35 @@ impl RoutingCache {
         self.table.subscribe()
     }
 
-    pub(crate) fn learn(&self, table: RoutingTable) {
+    pub(crate) fn learn(&self, update: impl Into<RoutingUpdate>) {
+        let update = update.into();
         self.table.send_if_modified(|known| {
-            let newer = table.version > known.version;
-            if newer {
-                self.learn_kept(&table);
-                *known = Arc::new(table);
-            }
-            newer
+            let Some(table) = update.applied_to(known) else {
+                return false;
+            };
+            self.learn_kept(update.changed());
+            *known = table;
+            true
         });
+    }
+
+    /// A routing table that has this chain table. A file may be newer than this mount's copy.
+    pub(crate) async fn with_table(
+        &self,
+        id: ChainTableId,
+        deadline: Instant,
+    ) -> dfs_common::Result<Arc<RoutingTable>> {
+        loop {
+            let table = self.current();
+            if table.tables.contains_key(&id) {
+                return Ok(table);
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return Err(UnknownTable(id).into());
+            }
+            Box::pin(self.newer_than(table.version, left.min(Duration::from_secs(1)))).await;
+        }
     }
 
     fn learn_kept(&self, table: &RoutingTable) {

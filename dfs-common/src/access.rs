@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cut::CutEpoch;
 use crate::error::{Error, ErrorCode};
-use crate::id::{DataId, NodeName, Role, SessionId};
+use crate::id::{ChainTableId, DataId, NodeName, Role, SessionId};
 
 /// Certificates of clients from this number on belong to users. Lower ones belong to hosts.
 pub const FIRST_USER: u64 = 1_000;
@@ -423,6 +423,8 @@ pub struct Capability {
     /// The file's truncation epoch. Chunks remember the highest that they are told, so a user
     /// cannot name a higher one.
     pub cut: CutEpoch,
+    /// The file's chunks may be written only to chains of this table.
+    pub table: ChainTableId,
     pub epoch: AccessEpoch,
     pub tag: [u8; 16],
 }
@@ -437,6 +439,7 @@ impl AccessKey {
             capability.data.origin.0,
             capability.data.number,
             capability.cut.0,
+            u64::from(capability.table.0),
             capability.epoch.0,
             u64::from(capability.read) | u64::from(capability.write) << 1,
         ] {
@@ -453,7 +456,7 @@ impl AccessKey {
         &self,
         user: UserId,
         session: SessionId,
-        (data, cut): (DataId, CutEpoch),
+        (data, cut, table): (DataId, CutEpoch, ChainTableId),
         (read, write): (bool, bool),
     ) -> Capability {
         let mut capability = Capability {
@@ -462,6 +465,7 @@ impl AccessKey {
             read,
             write,
             cut,
+            table,
             epoch: self.epoch,
             tag: [0; 16],
         };
@@ -589,7 +593,7 @@ mod tests {
         let made = key.grant(
             UserId(1_001),
             SessionId(5),
-            (DataId::numbered(9), CutEpoch(2)),
+            (DataId::numbered(9), CutEpoch(2), ChainTableId(1)),
             (true, false),
         );
         assert!(key.made(UserId(1_001), &made));

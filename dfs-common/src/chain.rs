@@ -8,10 +8,12 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{
-    CertificateIssue, ChainId, ChainTableId, Epoch, Incarnation, MetaId, RoutingVersion, StorageId, StoreId,
+    CertificateIssue, ChainId, ChainTableId, Epoch, Incarnation, MetaId, NodeName, RoutingVersion, StorageId, StoreId,
 };
 use crate::level::{Level, QUORUM, REPLICATION_TARGET};
+use crate::location::Location;
 use crate::planted::{self, Bug};
+use crate::timing::Timing;
 
 /// State of one member in its chain. `next_chain` in `core/chain` defines the transitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -223,7 +225,7 @@ impl ChainInfo {
 }
 
 /// An immutable list of chains. A file's layout names a table, and the file's chunks are striped
-/// over it.
+/// over it. Each chain is in one table, and the chains of a table have consecutive numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainTable {
     pub id: ChainTableId,
@@ -253,6 +255,11 @@ pub struct NodeInfo {
     /// Whether it holds a lease, as of this routing version.
     pub alive: bool,
     pub duty: Duty,
+    /// Its share of the chains follows this: the bytes that it can take, or fewer if it fills
+    /// faster than others. 0: not known yet.
+    pub weight: u64,
+    /// It drains, and is then revoked and removed.
+    pub is_retiring: bool,
 }
 
 /// Everything that a client or a storage node needs to find data. Only the metadata group changes
@@ -275,6 +282,9 @@ pub struct RoutingTable {
     /// Storage nodes acknowledge writes and syncs at this level or higher, whatever the request
     /// asks for.
     pub write_floor: Option<Level>,
+    /// Where the servers of all roles stand, as far as they have reported.
+    pub locations: BTreeMap<NodeName, Location>,
+    pub timing: Timing,
 }
 
 /// Address of a metadata server, and which machine may act as that server.
@@ -295,6 +305,12 @@ impl RoutingTable {
     #[must_use]
     pub fn address(&self, node: StorageId) -> Option<SocketAddr> {
         self.nodes.get(&node).map(|info| info.address)
+    }
+
+    #[must_use]
+    pub fn table_of(&self, chain: ChainId) -> Option<&ChainTable> {
+        let has = |table: &&ChainTable| table.chains.first() <= Some(&chain) && Some(&chain) <= table.chains.last();
+        self.tables.values().find(has)
     }
 }
 

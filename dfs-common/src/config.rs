@@ -2,17 +2,22 @@
 //! has only the types. The caller reads the file and resolves its paths, which are relative to the
 //! file's own directory.
 
+mod written;
+
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{ClusterId, MetaId, NodeName};
+pub use self::written::HostPort;
+use self::written::WrittenConfig;
+use crate::id::{ClusterId, MetaId, NodeName, Role};
 
 /// `cluster.toml` (for a client or admin tool) or `node.toml` (for a server: the same, with
 /// `[node]`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "WrittenConfig", into = "WrittenConfig")]
 pub struct ClusterConfig {
     /// 32 hex digits.
     pub cluster: String,
@@ -20,15 +25,18 @@ pub struct ClusterConfig {
     /// a key service, clients have `files.key` there.
     pub credentials: PathBuf,
     /// The library that seals and opens files and metadata.
-    #[serde(default, skip_serializing_if = "CipherLibrary::is_default")]
     pub cipher_library: CipherLibrary,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+
     pub node: Option<NodeSection>,
     /// Every metadata server.
     pub meta: Vec<MetaServer>,
     /// Every key server. Without any, all clients share the key in `files.key`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<MetaServer>,
+    /// The servers whose address is written with a host name. Until that is resolved, their IP
+    /// address is 0.0.0.0.
+    pub names: BTreeMap<NodeName, String>,
+    /// Servers and mounts write the addresses of servers that have moved into this file.
+    pub follow_moves: bool,
 }
 
 /// A library that computes AES-256-GCM. Both seal to the same bytes, so each process can have its
@@ -45,11 +53,10 @@ pub enum CipherLibrary {
 
 impl CipherLibrary {
     pub const ALL: [Self; 2] = [Self::AwsLc, Self::AesGcm];
+}
 
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-    fn is_default(&self) -> bool {
-        *self == Self::default()
-    }
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,8 +78,24 @@ pub struct NodeSection {
     /// The address at which others reach it, if that differs from `listen` (which may be 0.0.0.0).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertise: Option<SocketAddr>,
+    /// A name that resolves to the address at which others reach it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// Default: the host name of the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rack: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
     /// Its data directory.
     pub data: PathBuf,
+    /// The server does not create that directory: if it is missing, so is the disk.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub data_must_exist: bool,
+    /// The server keeps the place of one that has not joined yet, and removes itself afterwards.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stand_in: bool,
     /// Address at which it exports its metrics for Prometheus. By default it does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<SocketAddr>,
@@ -146,9 +169,65 @@ pub enum Pacing {
 }
 
 impl ClusterConfig {
+    /// A client's configuration, with its credentials beside it.
+    #[must_use]
+    pub fn new(cluster: ClusterId, servers: impl IntoIterator<Item = (NodeName, HostPort)>) -> Self {
+        let mut config = Self {
+            cluster: cluster.to_string(),
+            credentials: "credentials".into(),
+            cipher_library: CipherLibrary::default(),
+            node: None,
+            meta: Vec::new(),
+            keys: Vec::new(),
+            names: BTreeMap::new(),
+            follow_moves: false,
+        };
+        for (name, at) in servers {
+            config.add_server(name, at);
+        }
+        config
+    }
+
+    fn add_server(&mut self, name: NodeName, HostPort { address, host }: HostPort) {
+        let group = if name.role == Role::Keys {
+            &mut self.keys
+        } else {
+            &mut self.meta
+        };
+        group.push(MetaServer {
+            id: name.number,
+            address,
+        });
+        self.names.extend(host.map(|host| (name, host)));
+    }
+
+    /// The metadata servers, then the key servers.
+    pub fn servers(&self) -> impl Iterator<Item = (NodeName, HostPort)> + '_ {
+        let meta = self.meta.iter().map(|server| (Role::Meta, server));
+        meta.chain(self.keys.iter().map(|server| (Role::Keys, server)))
+            .map(|(role, server)| {
+                let name = NodeName::new(role, server.id);
+                (name, HostPort::new(server.address, self.names.get(&name).cloned()))
+            })
+    }
+
+    /// Gives a server that is in the configuration another address.
+    pub fn set_address(&mut self, name: NodeName, HostPort { address, host }: HostPort) {
+        let group = if name.role == Role::Keys {
+            &mut self.keys
+        } else {
+            &mut self.meta
+        };
+        if let Some(server) = group.iter_mut().find(|server| server.id == name.number) {
+            server.address = address;
+            self.names.remove(&name);
+            self.names.extend(host.map(|host| (name, host)));
+        }
+    }
+
     /// # Errors
     /// `InvalidArgument` when the id is malformed.
-    pub fn cluster_id(&self) -> crate::Result<ClusterId> {
+    pub fn cluster_id(&self) -> crate::error::Result<ClusterId> {
         self.cluster.parse()
     }
 
@@ -169,9 +248,33 @@ impl ClusterConfig {
 }
 
 impl NodeSection {
+    /// A server that others reach at this address. One with a host name listens on all addresses of
+    /// its family, because the name may come to mean another.
+    #[must_use]
+    pub fn new(name: NodeName, at: &HostPort, data: PathBuf) -> Self {
+        Self {
+            name: name.to_string(),
+            listen: at.to_bind(),
+            advertise: None,
+            host: at.host.clone(),
+            machine: None,
+            rack: None,
+            site: None,
+            data,
+            data_must_exist: false,
+            stand_in: false,
+            metrics: None,
+            capacity_bytes: None,
+            scrub_mib_per_s: None,
+            snapshot_every: None,
+            pacing: None,
+            wrapper: None,
+        }
+    }
+
     /// # Errors
     /// `InvalidArgument` when the name is not like `meta-1`.
-    pub fn node_name(&self) -> crate::Result<NodeName> {
+    pub fn node_name(&self) -> crate::error::Result<NodeName> {
         self.name.parse()
     }
 

@@ -66,6 +66,11 @@ codes! {
     NodeLockedOut = "NODE_LOCKED_OUT",
     NotReported = "NOT_REPORTED",
     AuditShort = "AUDIT_SHORT",
+    ChainsNotSpread = "CHAINS_NOT_SPREAD",
+    FewMachines = "FEW_MACHINES",
+    MachineDown = "MACHINE_DOWN",
+    MachineNameShared = "MACHINE_NAME_SHARED",
+    LinkSlow = "LINK_SLOW",
 }
 
 impl fmt::Display for HealthCode {

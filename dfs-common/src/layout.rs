@@ -8,13 +8,20 @@ use crate::error::{Error, ErrorCode};
 use crate::id::{BlockIndex, ChainId, ChainTableId, ChunkId, ChunkIndex, DataId};
 use crate::units::{BLOCK_SIZE_BYTES, DEFAULT_CHUNK_SIZE_BYTES, MAX_CHUNK_SIZE_BYTES};
 
+/// The table that a cluster of three nodes begins with. Its files are on all its chains.
+pub const FIRST_TABLE: ChainTableId = ChainTableId(1);
+
+/// The chains of one file in every later table. A truncation, a purge and a search for holes ask
+/// each chain that the file may be on, so their cost must not grow with the cluster.
+pub const STRIPE_WIDTH: u64 = 16;
+
 /// Layout of one file. It is stored in the inode and never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Layout {
     /// A power of two between one block and [`MAX_CHUNK_SIZE_BYTES`].
     pub chunk_size_bytes: u32,
     pub table: ChainTableId,
-    /// Spreads files over the table: chunk i is on chain (seed + i) mod (number of chains).
+    /// Spreads files over the table; see [`Self::chain_of`].
     pub seed: u32,
 }
 
@@ -94,8 +101,25 @@ impl Layout {
     /// The chain of a chunk. `None` if the table is empty, which no committed table is.
     #[must_use]
     pub fn chain_of(&self, table: &ChainTable, index: ChunkIndex) -> Option<ChainId> {
-        let at = (u64::from(self.seed) + u64::from(index.0)).checked_rem(table.chains.len() as u64)?;
+        let (seed, index) = (u64::from(self.seed), u64::from(index.0));
+        // Later tables have a power of two of chains. An odd step makes files that are created in a
+        // row begin on every one of them, and keeps their stripes apart.
+        let at = match table.id {
+            FIRST_TABLE => seed + index,
+            _ => seed * (STRIPE_WIDTH + 1) + index % STRIPE_WIDTH,
+        };
+        let at = at.checked_rem(table.chains.len() as u64)?;
         table.chains.get(usize::try_from(at).ok()?).copied()
+    }
+
+    /// Every chain that may have a chunk of the file, in the order of its first chunks.
+    pub fn chains<'a>(&self, table: &'a ChainTable) -> impl Iterator<Item = ChainId> + use<'a> {
+        let width = match table.id {
+            FIRST_TABLE => table.chains.len(),
+            _ => table.chains.len().min(STRIPE_WIDTH as usize),
+        };
+        let layout = *self;
+        (0..width as u32).filter_map(move |index| layout.chain_of(table, ChunkIndex(index)))
     }
 
     /// Splits a byte range of the file at chunk boundaries.
@@ -121,9 +145,15 @@ impl Layout {
     }
 }
 
-/// The chain of a file's chunk. All files are laid out alike: over the cluster's only table,
-/// beginning where the data id says. Chunks that keep the other version of a conflict are an
-/// exception: they are in the chain where the conflict arose. `None` before there is a table.
+/// Whether the chain's table puts this chunk on another chain. Chunks that keep the other version
+/// of a conflict are an exception: they are in the chain where the conflict arose.
+#[must_use]
+pub fn is_misplaced(routing: &RoutingTable, chunk: ChunkId, chain: ChainId) -> bool {
+    let table = routing.table_of(chain);
+    table.is_some_and(|table| Layout::of(table.id, chunk.data).chain_of(table, chunk.index) != Some(chain))
+}
+
+/// The chain of a chunk of a file that is created now. `None` before there is a table.
 #[must_use]
 pub fn chain_of(routing: &RoutingTable, chunk: ChunkId) -> Option<ChainId> {
     let table = routing.tables.get(&routing.default_table?)?;
@@ -171,5 +201,23 @@ mod tests {
             ),
             None
         );
+    }
+
+    #[test]
+    fn files_of_a_large_table_have_narrow_stripes_and_begin_everywhere() {
+        let table = ChainTable {
+            id: ChainTableId(2),
+            chains: (7..7 + 256).map(ChainId).collect(),
+        };
+        let mut first = std::collections::BTreeSet::new();
+        for seed in u32::MAX - 255..=u32::MAX {
+            let layout = Layout::new(table.id, seed);
+            let stripe: Vec<_> = layout.chains(&table).collect();
+            assert_eq!(stripe.len() as u64, STRIPE_WIDTH);
+            for index in [0, 15, 16, 1_000, u32::MAX] {
+                assert!(stripe.contains(&layout.chain_of(&table, ChunkIndex(index)).unwrap()));
+            }
+            assert!(first.insert(stripe[0]));
+        }
     }
 }

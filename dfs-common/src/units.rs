@@ -24,6 +24,9 @@ pub const MAX_PAYLOAD_SIZE_BYTES: usize = 4 << 20;
 /// Largest bincode header of one message (a directory page, a routing table).
 pub const MAX_HEADER_SIZE_BYTES: usize = 1 << 20;
 
+/// Largest header of an answer. A whole routing table must fit.
+pub const MAX_ANSWER_SIZE_BYTES: usize = 16 << 20;
+
 /// Most data ids whose inodes one request asks for.
 pub const DATA_OWNERS_MAX: usize = 1_024;
 
@@ -72,6 +75,12 @@ pub const fn reserve_bytes(total_bytes: u64) -> u64 {
 #[must_use]
 pub const fn is_full(total_bytes: u64, used_bytes: u64) -> bool {
     used_bytes.saturating_add(2 * reserve_bytes(total_bytes)) > total_bytes
+}
+
+/// What a disk holds when [`is_full`] begins to say so.
+#[must_use]
+pub const fn fillable_bytes(total_bytes: u64) -> u64 {
+    total_bytes - 2 * reserve_bytes(total_bytes)
 }
 
 /// `1536` is `1.5 KiB`.

@@ -286,6 +286,7 @@ fn messages_encode_to_their_golden_bytes() {
             configured: [(MetaId(2), "10.0.0.2:7100".parse().unwrap())].into(),
             panics: Some(Panics::new(2, "index out of bounds")),
             keys: dfs_common::KeyRevision(0),
+            farthest: None,
         }),
     );
     golden.message(
@@ -331,6 +332,8 @@ fn messages_encode_to_their_golden_bytes() {
                 short: Some(Scarce::Descriptors),
                 port_taken: false,
                 panics: None,
+                farthest: None,
+                machine: None,
             },
             settled: vec![(chain, epoch)],
             rests: vec![(chain, epoch, Rest(3))],

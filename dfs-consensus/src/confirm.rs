@@ -27,8 +27,8 @@ pub(super) const LEASE_MS: u64 = ELECTION_TIMEOUT_MAX_MS;
 /// Used only for the lease; `elections` decides when to stand. Must exceed the interval below.
 pub(super) const ELECTION_TIMEOUT_MIN_MS: u64 = 210;
 pub(super) const ELECTION_TIMEOUT_MAX_MS: u64 = 250;
-/// The deadline of an append. A missed one triggers openraft's back-off, so the deadline must
-/// outlast a slow sync.
+/// The deadline of an append nearby. A missed one triggers openraft's back-off, so the deadline
+/// must outlast a slow sync.
 pub(super) const HEARTBEAT_INTERVAL_MS: u64 = 200;
 /// How often an idle leader sends a heartbeat: twice in the time for which answers count.
 pub(super) const HEARTBEAT_EVERY_MS: u64 = 80;

@@ -85,6 +85,8 @@ pub(super) struct Elections {
     attempts: u32,
     /// How long a vote in this election takes to be saved. Zero unless that is slow.
     saving: Duration,
+    /// As the last leader has measured it. Zero if all servers are near.
+    round_trip: Duration,
 }
 
 impl Elections {
@@ -102,6 +104,7 @@ impl Elections {
             rest: None,
             attempts: 0,
             saving: Duration::ZERO,
+            round_trip: Duration::ZERO,
         }
     }
 
@@ -127,6 +130,19 @@ impl Elections {
             self.rest = None;
             self.ended();
         }
+    }
+
+    pub(super) const fn set_round_trip(&mut self, time: Duration) {
+        self.round_trip = time;
+    }
+
+    pub(super) const fn round_trip(&self) -> Duration {
+        self.round_trip
+    }
+
+    /// A leader sends its next message when the last one is answered, and one may be lost.
+    const fn silence_ms(&self) -> u64 {
+        SILENCE_MS + 2 * self.round_trip.as_millis() as u64
     }
 
     /// Records that there is a leader.
@@ -200,7 +216,11 @@ impl Elections {
 
     /// When to ask the others whether to stand. `chance` is a random number.
     pub(super) fn due(&self, chance: u64) -> Instant {
-        let silence_ms = if self.is_dead { LEASE_MS + MARGIN_MS } else { SILENCE_MS };
+        let silence_ms = if self.is_dead {
+            LEASE_MS + MARGIN_MS
+        } else {
+            self.silence_ms()
+        };
         let wait_ms = match self.members.len() {
             1 => 0,
             _ => silence_ms + self.rank() * STEP_MS + chance % JITTER_MS,
@@ -231,7 +251,7 @@ impl Elections {
     /// leader is alive.
     pub(super) fn may_stand_in_ms(&self, now: Instant) -> Option<u32> {
         let silent_ms = now.saturating_duration_since(self.heard).as_millis() as u64;
-        if self.leader.is_some() && !self.is_dead && silent_ms < SILENCE_MS {
+        if self.leader.is_some() && !self.is_dead && silent_ms < self.silence_ms() {
             return None;
         }
         // The engine does not vote earlier.

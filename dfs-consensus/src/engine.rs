@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use dfs_common::location::MachineReport;
+use dfs_common::timing::Link;
 use dfs_common::wire::keys::LogMark;
 use dfs_common::wire::meta::{DiskRoom, Panics};
 use dfs_common::{CertificateIssue, MetaId};
@@ -53,6 +55,9 @@ pub struct SelfReport {
     pub port_taken: bool,
     /// `None`: none of its threads panicked within the last hour.
     pub panics: Option<Panics>,
+    /// It does not vote yet.
+    pub joining: bool,
+    pub farthest: Option<Link>,
     pub service: ServiceReport,
 }
 
@@ -63,6 +68,7 @@ pub struct ServiceReport {
     pub configured: BTreeMap<MetaId, SocketAddr>,
     /// The lowest certificate issue that it accepts from each other server, also after a restart.
     pub requires: BTreeMap<MetaId, CertificateIssue>,
+    pub machine: Option<MachineReport>,
 }
 
 /// An engine that orders commands.

@@ -45,6 +45,8 @@ pub(super) struct Hearing {
     made_way: Option<Instant>,
     silent: BTreeSet<u64>,
     news: Vec<News>,
+    /// Zero if all servers are near.
+    round_trip: Duration,
 }
 
 impl Hearing {
@@ -58,6 +60,7 @@ impl Hearing {
             made_way: None,
             silent: BTreeSet::new(),
             news: Vec::new(),
+            round_trip: Duration::ZERO,
         }
     }
 
@@ -87,12 +90,14 @@ impl Hearing {
         let fresh = self
             .heard
             .values()
-            .filter(|&&heard| now.saturating_duration_since(heard) <= Duration::from_millis(DEAF_MS))
+            .filter(|&&heard| {
+                now.saturating_duration_since(heard) <= Duration::from_millis(DEAF_MS) + 3 * self.round_trip
+            })
             .count();
         if (fresh + 1) * 2 > self.others.len() + 1 {
             return false;
         }
-        let until = now + Duration::from_millis(MUTE_MS);
+        let until = now + Duration::from_millis(MUTE_MS) + 6 * self.round_trip;
         self.mute_until = Some(until);
         self.hear_all(until);
         true
@@ -105,10 +110,14 @@ impl Hearing {
             return false;
         }
         self.made_way = Some(now);
-        let until = now + Duration::from_millis(MUTE_MS);
+        let until = now + Duration::from_millis(MUTE_MS) + 6 * self.round_trip;
         self.mute_until = Some(until);
         self.hear_all(until);
         true
+    }
+
+    pub(super) const fn set_round_trip(&mut self, time: Duration) {
+        self.round_trip = time;
     }
 
     fn hear_all(&mut self, at: Instant) {

@@ -50,9 +50,10 @@ impl Listening {
             if !leadership.is_self {
                 continue;
             }
-            let now = Instant::now();
+            let (now, round_trip) = (Instant::now(), self.transport.round_trip());
             let (deaf, news) = {
                 let mut hearing = self.hearing.lock();
+                hearing.set_round_trip(round_trip);
                 (hearing.ask(leadership.term, now), hearing.take_news())
             };
             let resigns = !deaf && is_short && self.somebody_has_room() && self.hearing.lock().make_way(now);
@@ -87,7 +88,8 @@ impl Listening {
                         return;
                     }
                     let asked = BootInstant::now();
-                    if let Ok(answer) = transport.send(member, KIND_HELLO, Vec::new(), deadline).await {
+                    let body = (round_trip.as_millis() as u16).to_le_bytes().to_vec();
+                    if let Ok(answer) = transport.send(member, KIND_HELLO, body, deadline).await {
                         hearing.lock().answered(member.0, now);
                         if let Ok((wall, report)) = dfs_common::codec::decode(&answer) {
                             self_reports.lock().insert(member, (report, Instant::now()));

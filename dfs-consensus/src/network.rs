@@ -3,6 +3,7 @@
 //! Every body fits a message header: append batches are limited in bytes when they are read from
 //! the log, snapshot parts by openraft's setting, commands when they are proposed.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +21,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::confirm::{Confirmations, leader_id};
+use super::confirm::{Confirmations, HEARTBEAT_INTERVAL_MS, leader_id};
 use super::error::Refusal;
 use super::hearing::Hearing;
 use super::log::Log;
@@ -34,8 +35,8 @@ pub(super) const KIND_SNAPSHOT_PART: u8 = 3;
 /// sender's log is too old to get the receiver's vote.
 pub(super) const KIND_MAY_I_STAND: u8 = 4;
 
-/// Asks whether the receiver is alive. Answered at once, with its wall clock and its report about
-/// itself.
+/// Asks whether the receiver is alive, and tells it the leader's longest round trip. Answered at
+/// once, with its wall clock and its report about itself.
 pub(super) const KIND_HELLO: u8 = 5;
 /// The leader of this term resigns and sends nothing for a while, so others may stand.
 pub(super) const KIND_RESIGN: u8 = 6;
@@ -68,6 +69,17 @@ pub trait Transport: Send + Sync + 'static {
         std::future::pending::<()>().await;
     }
 
+    /// The longest round trip to a server of the group. Zero if all are near. Deadlines grow with
+    /// it.
+    fn round_trip(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// The server of any role that is farthest away, unless all are near.
+    fn farthest(&self) -> Option<dfs_common::timing::Link> {
+        None
+    }
+
     /// Whether another program occupies this server's port, so that others notice the death of this
     /// process late.
     fn is_port_taken(&self) -> bool {
@@ -87,7 +99,12 @@ pub(super) struct LinkFactory {
     pub(super) confirmations: Arc<Mutex<Confirmations>>,
     pub(super) log: Log,
     pub(super) hearing: Arc<Mutex<Hearing>>,
+    pub(super) canvassed: Canvassed,
 }
+
+/// For each server, a request for its vote that was sent ahead of the engine, and its answer that
+/// grants the vote. The engine waits for a vote only for a fixed time.
+pub(super) type Canvassed = Arc<Mutex<BTreeMap<u64, (Vec<u8>, Vec<u8>)>>>;
 
 pub(super) struct Link {
     to: u64,
@@ -155,12 +172,20 @@ impl Link {
     {
         let unreachable = |error: dfs_common::Error| RPCError::Unreachable(Unreachable::new(&error));
         let body = dfs_common::codec::encode(request).map_err(unreachable)?;
-        let answer = self
-            .network
-            .transport
-            .send(MetaId(self.to), kind, body, option.hard_ttl())
-            .await
-            .map_err(unreachable)?;
+        let deadline = match kind {
+            KIND_APPEND => Duration::from_millis(HEARTBEAT_INTERVAL_MS),
+            _ => option.hard_ttl(),
+        };
+        let ahead = (kind == KIND_VOTE).then(|| self.network.canvassed.lock().remove(&self.to));
+        let answer = match ahead.flatten() {
+            Some((asked, answer)) if asked == body => answer,
+            _ => self
+                .network
+                .transport
+                .send(MetaId(self.to), kind, body, deadline)
+                .await
+                .map_err(unreachable)?,
+        };
         dfs_common::codec::decode::<Result<R, E>>(&answer)
             .map_err(unreachable)?
             .map_err(|error| RPCError::RemoteError(RemoteError::new(self.to, error)))

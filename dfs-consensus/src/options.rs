@@ -86,6 +86,8 @@ impl RaftOptions {
     }
 }
 
+const APPEND_MAX_MS: u64 = 3_000;
+
 pub(super) fn raft_config(options: &RaftOptions) -> Result<Config, ConsensusError> {
     Config {
         cluster_name: options.cluster.to_string(),
@@ -104,5 +106,11 @@ pub(super) fn raft_config(options: &RaftOptions) -> Result<Config, ConsensusErro
         ..Config::default()
     }
     .validate()
+    // The engine uses this only as the deadline of an append, which `network` sets by the distance
+    // of each server. It must not end one earlier, whatever its own check says.
+    .map(|config| Config {
+        heartbeat_interval: APPEND_MAX_MS,
+        ..config
+    })
     .map_err(stopped)
 }

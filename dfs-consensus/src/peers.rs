@@ -130,6 +130,17 @@ impl Transport for BetweenServers {
         }
     }
 
+    fn round_trip(&self) -> Duration {
+        let me = MetaId(self.endpoint.name().number);
+        let others: Vec<_> = self.places.lock().keys().copied().filter(|&id| id != me).collect();
+        let distances = others.into_iter().filter_map(|id| Some(self.peer(id)?.0.distance()));
+        distances.max().unwrap_or_default()
+    }
+
+    fn farthest(&self) -> Option<dfs_common::timing::Link> {
+        self.endpoint.farthest()
+    }
+
     fn is_port_taken(&self) -> bool {
         self.endpoint.is_port_taken()
     }

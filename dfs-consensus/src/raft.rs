@@ -35,7 +35,7 @@ use super::leadership::{beat, end_joining, watch_leadership};
 use super::listening::{Listening, SelfReports};
 use super::log::{Log, LogStore};
 use super::machine::MachineStore;
-use super::network::{KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
+use super::network::{Canvassed, KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
 use super::network::{KIND_SNAPSHOT_PART, KIND_VOTE, LinkFactory, Transport};
 use super::options::{RaftOptions, raft_config};
 use super::queues::{BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal};
@@ -105,7 +105,9 @@ impl RaftConsensus {
                 confirmations: confirmations.clone(),
                 log: log.clone(),
                 hearing: hearing.clone(),
+                canvassed: Arc::default(),
             };
+            let canvassed = Arc::clone(&network.canvassed);
             let store = LogStore {
                 log: log.clone(),
                 covered,
@@ -139,7 +141,7 @@ impl RaftConsensus {
                 leadership_sender,
             ));
             this.spawn(this.listening(hearing, &options).run());
-            this.spawn(this.standing(&options).run());
+            this.spawn(this.standing(&options, canvassed).run());
             this.spawn(beat(this.raft.clone(), this.leadership.clone()));
             this.spawn(propose_batches(this.raft.clone(), proposed));
             this.spawn(relieve(this.raft.clone(), Arc::clone(&options.room)));
@@ -167,8 +169,9 @@ impl RaftConsensus {
         }
     }
 
-    fn standing(&self, options: &RaftOptions) -> Standing {
+    fn standing(&self, options: &RaftOptions, canvassed: Canvassed) -> Standing {
         Standing {
+            canvassed,
             raft: self.raft.clone(),
             me: self.me,
             members: self.members.clone(),
@@ -230,6 +233,8 @@ impl RaftConsensus {
             room: self.room.report(),
             port_taken: self.transport.is_port_taken(),
             panics: dfs_tasks::recent(),
+            farthest: self.transport.farthest(),
+            joining: self.joining.is_active(),
             service: self.service_report.lock().clone(),
         }
     }
@@ -407,7 +412,8 @@ impl Consensus for RaftConsensus {
                 dfs_common::codec::encode(&answer)
             }
             KIND_MAY_I_STAND => {
-                let leads = self.confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS));
+                let leads =
+                    self.confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS) + 2 * self.transport.round_trip());
                 // A candidate that cannot win would still end the election of one that can. Servers
                 // of earlier versions do not say where their log ends.
                 let is_behind = !body.is_empty() && self.log.state().1 > dfs_common::codec::decode(body)?;
@@ -416,7 +422,13 @@ impl Consensus for RaftConsensus {
             }
             // This includes everything that this server has acknowledged, or sent as a leader.
             KIND_LOG_END => dfs_common::codec::encode(&self.log.state().1),
-            KIND_HELLO => dfs_common::codec::encode(&(wall_clock(), self.report())),
+            KIND_HELLO => {
+                let round_trip_ms = body.try_into().map_or(0, u16::from_le_bytes);
+                self.elections
+                    .lock()
+                    .set_round_trip(Duration::from_millis(round_trip_ms.into()));
+                dfs_common::codec::encode(&(wall_clock(), self.report()))
+            }
             KIND_RESIGN => {
                 let term: u64 = dfs_common::codec::decode(body)?;
                 self.elections.lock().resigned(from.0, term, Instant::now());

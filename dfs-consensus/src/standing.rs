@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use dfs_common::{MetaId, Timestamp, codec};
 use dfs_net::BootInstant;
-use openraft::raft::VoteRequest;
+use openraft::error::RaftError;
+use openraft::raft::{VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -16,7 +17,7 @@ use super::elections::{Elections, SAVING_MAX};
 use super::engine::Leadership;
 use super::joining::Joining;
 use super::log::Log;
-use super::network::{ASK_DEADLINE, KIND_MAY_I_STAND, KIND_VOTE, Transport};
+use super::network::{ASK_DEADLINE, Canvassed, KIND_MAY_I_STAND, KIND_VOTE, Transport};
 use super::types::{Raft, Vote};
 
 /// Interval between checks whether it is time to stand.
@@ -34,6 +35,7 @@ pub(super) struct Standing {
     pub(super) joining: Arc<Joining>,
     pub(super) elections: Arc<Mutex<Elections>>,
     pub(super) clocks: Arc<Mutex<Clocks>>,
+    pub(super) canvassed: Canvassed,
     pub(super) leadership: watch::Receiver<Leadership>,
 }
 
@@ -134,13 +136,13 @@ impl Standing {
     fn is_due(&self, chance: u64) -> bool {
         let time_to_vote = self.log.time_to_vote();
         let mut elections = self.elections.lock();
-        elections.vote_takes(time_to_vote);
+        let round_trip = elections.round_trip();
+        elections.vote_takes(time_to_vote + round_trip);
         Instant::now() >= elections.due(chance)
     }
 
     /// Asks for the votes of the next term ahead of the engine, which does not count a vote that
-    /// takes longer than its election timeout. A server that has saved its vote repeats it at once.
-    /// The answers decide nothing.
+    /// takes longer than its election timeout. It gets these answers at once when it asks.
     async fn canvass(&self) {
         let term = self.log.vote().map_or(0, |vote| vote.leader_id.term);
         let request = VoteRequest::new(Vote::new(term + 1, self.me.0), self.log.state().1);
@@ -149,13 +151,21 @@ impl Standing {
         let mut asked = JoinSet::new();
         for &member in self.members.iter().filter(|&&member| member != self.me) {
             let (transport, body) = (Arc::clone(&self.transport), body.clone());
-            asked.spawn(async move { transport.send(member, KIND_VOTE, body, SAVING_MAX).await });
+            let canvassed = Arc::clone(&self.canvassed);
+            asked.spawn(async move {
+                let answer = transport.send(member, KIND_VOTE, body.clone(), SAVING_MAX).await?;
+                if codec::decode::<Result<VoteResponse<u64>, RaftError<u64>>>(&answer)?.is_ok_and(|it| it.vote_granted)
+                {
+                    canvassed.lock().insert(member.0, (body, answer));
+                }
+                Ok::<_, dfs_common::Error>(())
+            });
         }
         let mut missing = self.members.len() / 2;
         while missing > 0
             && let Some(answer) = asked.join_next().await
         {
-            missing -= usize::from(matches!(answer, Ok(Ok(_))));
+            missing -= usize::from(matches!(answer, Ok(Ok(()))));
         }
         if missing == 0 {
             self.elections.lock().vote_takes(began.elapsed());

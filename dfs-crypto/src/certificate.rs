@@ -123,8 +123,8 @@ impl CertificateAuthority {
     }
 
     /// What seals the small secrets that key servers share, such as a provider's password.
-    pub fn sealer(&self) -> Result<crate::RecordSealer> {
-        crate::RecordSealer::new(
+    pub fn sealer(&self) -> Result<crate::record::RecordSealer> {
+        crate::record::RecordSealer::new(
             dfs_common::config::CipherLibrary::default(),
             &self.derive("dfs 2026-12 secrets of key servers"),
         )
@@ -225,6 +225,18 @@ impl Applicant {
 
     pub fn key(&self) -> Result<MemberKey> {
         member_key(self.0.der_bytes())
+    }
+
+    /// The key in this file. A new one is saved there first, so that a join can be repeated.
+    pub fn kept_at(path: &Path) -> Result<Self> {
+        if !path.exists() {
+            file::save_secret(path, Zeroizing::new(Self::generate()?.0.serialize_pem()).as_bytes())?;
+        }
+        let key = KeyPair::from_pem(&file::read_secret(path)?).map_err(|error| CryptoError::BadFile {
+            path: path.to_owned(),
+            reason: error.into(),
+        })?;
+        Ok(Self(key))
     }
 
     /// The credentials with these certificates of the authority and of this key, both in PEM.

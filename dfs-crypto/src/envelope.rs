@@ -1,8 +1,11 @@
 //! Seals keys to a public key: HPKE (RFC 9180) in base mode, with X25519, HKDF-SHA256 and
 //! AES-256-GCM. So a key is never in a message buffer in plaintext, where nobody would erase it.
 
+use std::path::Path;
+
 use aws_lc_rs::agreement::{PrivateKey, X25519};
 use dfs_common::wire::keys::{Envelope, PublicKey};
+use dfs_common::wire::machines::KeyFile;
 use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_256 as SUITE;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey, HpkePublicKey};
 use zeroize::Zeroizing;
@@ -63,6 +66,18 @@ pub fn seal(to: PublicKey, aad: &[u8], plain: &[u8]) -> Result<Envelope> {
         encapsulated: encapsulated.0,
         ciphertext,
     })
+}
+
+/// Seals a key file in this directory, for a machine that joins in the same role.
+pub fn seal_file(to: PublicKey, directory: &Path, file: KeyFile) -> Result<Envelope> {
+    let text = crate::file::read_secret(&directory.join(file.name()))?;
+    seal(to, file.name().as_bytes(), text.as_bytes())
+}
+
+/// Writes what [`seal_file`] has sealed into this directory.
+pub fn save_file(recipient: &Recipient, directory: &Path, file: KeyFile, sealed: &Envelope) -> Result<()> {
+    let bytes = recipient.open(file.name().as_bytes(), sealed)?;
+    crate::file::save_secret(&directory.join(file.name()), &bytes)
 }
 
 #[cfg(test)]

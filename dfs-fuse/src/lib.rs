@@ -37,6 +37,6 @@ mod wal;
 pub use access_times::AccessTimes;
 pub use following::Following;
 pub use mount::{
-    Checks, Connection, IfInUse, MountError, MountOptions, Mounted, check_mount_point, mount, resolve_mount_point,
-    unmount,
+    Checks, Connection, IfInUse, MountError, MountOptions, Mounted, check_mount_point, mount, remount,
+    resolve_mount_point, unmount,
 };

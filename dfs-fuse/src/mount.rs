@@ -56,9 +56,35 @@ pub struct MountOptions {
     /// Whether the kernel obeys access control lists. It asks for the list of each file that it
     /// shows or checks, which `ls -l` notices.
     pub acl: bool,
+    /// Options for SELinux, such as `context="..."`.
+    pub contexts: Vec<String>,
 }
 
 impl MountOptions {
+    /// A kernel without SELinux refuses these, and an fstab may be for machines of both kinds.
+    fn contexts(&self) -> &[String] {
+        if Path::new("/sys/fs/selinux/enforce").exists() {
+            &self.contexts
+        } else {
+            &[]
+        }
+    }
+
+    /// Those that a remount can change.
+    fn flags(&self) -> MountFlags {
+        let all = [
+            (self.read_only, MountFlags::RDONLY),
+            (!self.devices, MountFlags::NODEV),
+            (!self.suid, MountFlags::NOSUID),
+            (!self.exec, MountFlags::NOEXEC),
+            (self.sync, MountFlags::SYNCHRONOUS),
+        ];
+        all.into_iter()
+            .filter(|(is_set, _)| *is_set)
+            .map(|(_, flag)| flag)
+            .collect()
+    }
+
     fn times(&self) -> AccessTimes {
         if self.read_only || self.checks != Checks::Kernel {
             return AccessTimes::Kept;
@@ -99,6 +125,10 @@ pub enum MountError {
     Device(io::Error),
     #[error("not permitted to mount on {0}; root needs CAP_SYS_ADMIN, others need fusermount3 (package fuse3)")]
     NotPermitted(PathBuf),
+    #[error("allow_other is refused; without root, it needs the line user_allow_other in /etc/fuse.conf")]
+    OthersNotAllowed,
+    #[error("{0} is busy: a file there is open for writing")]
+    Written(PathBuf),
     #[error("mounting on {path} failed: {source}")]
     Mount { path: PathBuf, source: io::Error },
     #[error("{0} is not mounted")]
@@ -165,7 +195,9 @@ pub fn resolve_mount_point(path: &Path) -> Result<PathBuf, MountError> {
 /// One for each possible problem.
 pub fn check_mount_point(path: &Path) -> Result<PathBuf, MountError> {
     let resolved = resolve_mount_point(path)?;
-    if let Some(entry) = mounts::mounted_on(&resolved).map_err(MountError::MountTable)? {
+    // An automounter has its own mount there, and asks for this one on top of it.
+    let mounted = mounts::mounted_on(&resolved).map_err(MountError::MountTable)?;
+    if let Some(entry) = mounted.filter(|entry| entry.file_system != "autofs") {
         let dead = fs::metadata(&resolved).is_err_and(|error| error.raw_os_error() == Some(libc::ENOTCONN));
         return Err(if dead {
             MountError::Dead(resolved)
@@ -241,6 +273,7 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
         Session::from_fd(adapter, device, config.acl, config).map_err(unmounted)?
     } else {
         Session::new(adapter, &path, &config).map_err(|error| match error.kind() {
+            _ if error.to_string().contains("user_allow_other") => MountError::OthersNotAllowed,
             io::ErrorKind::PermissionDenied | io::ErrorKind::NotFound => MountError::NotPermitted(path.clone()),
             _ => failed(error),
         })?
@@ -278,6 +311,26 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
     })
 }
 
+/// Changes whether a mount is read-only and synchronous, and whether devices, set-user-ID bits and
+/// programs work on it.
+///
+/// # Errors
+/// [`MountError::NotMounted`], [`MountError::Written`], or the kernel's error.
+pub fn remount(options: &MountOptions) -> Result<(), MountError> {
+    let path = options.mount_point.clone();
+    let mounted = mounts::mounted_on(&path).map_err(MountError::MountTable)?;
+    if mounted.is_none_or(|entry| entry.file_system != FILE_SYSTEM_TYPE) {
+        return Err(MountError::NotMounted(path));
+    }
+    rustix::mount::mount_remount(&path, options.flags(), "").map_err(|error| match error {
+        Errno::BUSY => MountError::Written(path),
+        other => MountError::Mount {
+            path,
+            source: other.into(),
+        },
+    })
+}
+
 /// The `threads` read the kernel's requests and answer those that need no other machine. Each has a
 /// buffer of 16 MiB from fuser, but touches only as much of it as the largest request needs.
 fn session_config(options: &MountOptions, threads: usize) -> Config {
@@ -308,6 +361,9 @@ fn session_config(options: &MountOptions, threads: usize) -> Config {
         config.mount_options.push(MountOption::DefaultPermissions);
     }
     config
+        .mount_options
+        .extend(options.contexts().iter().cloned().map(MountOption::CUSTOM));
+    config
 }
 
 fn mount_as_root(options: &MountOptions) -> Result<OwnedFd, MountError> {
@@ -320,19 +376,8 @@ fn mount_as_root(options: &MountOptions) -> Result<OwnedFd, MountError> {
     let mode = fs::metadata(path).map_err(failed)?.mode();
     let data = kernel_options(device.as_raw_fd(), mode, options);
     let data = CString::new(data).map_err(|error| failed(error.into()))?;
-    let mut flags = MountFlags::empty();
-    for (set, flag) in [
-        (options.read_only, MountFlags::RDONLY),
-        (!options.devices, MountFlags::NODEV),
-        (!options.suid, MountFlags::NOSUID),
-        (!options.exec, MountFlags::NOEXEC),
-        (options.times() == AccessTimes::Kept, MountFlags::NOATIME),
-        (options.sync, MountFlags::SYNCHRONOUS),
-    ] {
-        if set {
-            flags |= flag;
-        }
-    }
+    let mut flags = options.flags();
+    flags.set(MountFlags::NOATIME, options.times() == AccessTimes::Kept);
     rustix::mount::mount(options.source.as_str(), path, FILE_SYSTEM_TYPE, flags, data.as_c_str()).map_err(|error| {
         match error {
             Errno::PERM | Errno::ACCESS => MountError::NotPermitted(path.clone()),
@@ -355,6 +400,9 @@ fn kernel_options(device: i32, mount_point_mode: u32, options: &MountOptions) ->
     }
     if options.allow_other {
         data.push_str(",allow_other");
+    }
+    for context in options.contexts() {
+        data.extend([",", context]);
     }
     data
 }
@@ -555,6 +603,7 @@ mod tests {
             access_times: AccessTimes::Kept,
             sync: false,
             acl: true,
+            contexts: Vec::new(),
         };
         let given = kernel_options(7, 0o040_755, &options(true, Checks::Kernel));
         assert!(given.starts_with("fd=7,rootmode=40000,user_id="), "{given}");

@@ -73,6 +73,8 @@ pub(crate) enum KeyError {
     NoSuchBackup(String),
     #[error("{0} is a backup of keys that this server lacks; restore it, or move it away")]
     BetterBackup(PathBuf),
+    #[error("{0}: {1}; on its machine, create the directory for the server's account: install -d -o dfs DIR")]
+    BackupFile(PathBuf, std::io::Error),
     #[error("no user is subject {0:?} of the provider; an administrator sets that: dfs user subject")]
     NoSubject(String),
     #[error(
@@ -103,6 +105,7 @@ impl Reason for KeyError {
             | Self::BadBackup(_)
             | Self::NotWritten(..)
             | Self::BetterBackup(_)
+            | Self::BackupFile(..)
             | Self::BadLogin(_) => ErrorCode::InvalidArgument,
 
             Self::NoSuchBackup(_) => ErrorCode::NotFound,

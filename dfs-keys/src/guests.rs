@@ -1,119 +1,37 @@
 //! Callers without a certificate: machines that join, and users who log in. Nobody gets a
 //! certificate before the audit trail has a record of it.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::time::Duration;
 
 use dfs_common::wire::keys::KeyServerRequest;
 use dfs_common::wire::members::{Admission, Confidential, GuestRequest, GuestResponse, MemberEvent, MemberKey};
-use dfs_common::wire::members::{Provider, ProviderOptions};
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{ErrorCode, NodeName, PrincipalName, Result, UserId};
 use dfs_crypto::term::{Renewal, Term};
-use dfs_net::BootInstant;
-use parking_lot::Mutex;
-use tokio::sync::watch;
 use tracing::{info, warn};
 
 use crate::attempts::Source;
 use crate::error::KeyError;
 
-use crate::provider::{Discovered, Fault, Poll};
+use crate::provider::{Discovered, Poll};
 use crate::service::{KeyService, RECORD_WAIT};
 use crate::vault::Ticket;
 
-/// How long a guest waits for the provider, before it is told to ask again.
-const PROVIDER_WAIT: Duration = Duration::from_secs(10);
-
-/// For how long the provider's endpoints, and its answers to guests, are kept.
-const KEPT: Duration = Duration::from_mins(2);
-
-/// Guests for whom the provider is being asked.
-const POLLS_MAX: usize = 128;
-
-type Cached = (BootInstant, Arc<Discovered>);
-type Answer = watch::Receiver<Option<Result<Poll>>>;
-
-/// Log-ins at the provider. It gives the token for a code only once, so a slow answer is kept until
-/// the guest asks again.
-#[derive(Default)]
-pub(crate) struct Logins {
-    provider: Arc<Mutex<Option<Cached>>>,
-    /// By the hash of the code and the guest's key.
-    polls: Mutex<BTreeMap<[u8; 32], (BootInstant, Answer)>>,
-}
-
-impl Logins {
-    /// Runs `work` on a thread that may block.
-    fn at_provider<T: Send + 'static>(
-        &self,
-        (provider, options): (Provider, ProviderOptions),
-        work: impl FnOnce(&Discovered) -> Result<T, Fault> + Send + 'static,
-    ) -> tokio::task::JoinHandle<Result<T>> {
-        let cache = Arc::clone(&self.provider);
-        tokio::task::spawn_blocking(move || {
-            let issuer = provider.issuer.clone();
-            let known = cache
-                .lock()
-                .clone()
-                .filter(|(at, it)| at.elapsed() < KEPT && it.is(&provider, &options));
-            let discover = || {
-                let found = Arc::new(Discovered::new(provider, options)?);
-                *cache.lock() = Some((BootInstant::now(), Arc::clone(&found)));
-                Ok(found)
-            };
-            let outcome = known
-                .map_or_else(discover, |(_, it)| Ok(it))
-                .and_then(|found| work(&found));
-            Ok(outcome.map_err(|fault| match fault {
-                Fault::Passing(cause) => KeyError::ProviderAway(issuer, cause),
-                Fault::Final(cause) => KeyError::Provider(issuer, cause),
-            })?)
-        })
-    }
-
-    async fn poll(&self, provider: (Provider, ProviderOptions), id: [u8; 32], code: Confidential) -> Result<Poll> {
-        let mut answer = {
-            let mut polls = self.polls.lock();
-            polls.retain(|_, (at, _)| at.elapsed() < KEPT);
-            if polls.len() >= POLLS_MAX && !polls.contains_key(&id) {
-                return Ok(Poll::Pending);
-            }
-            let ask = || {
-                let (sender, answer) = watch::channel(None);
-                let asked = self.at_provider(provider, move |provider| provider.poll(&code.0));
-                tokio::spawn(async move { sender.send(asked.await.ok()) });
-                (BootInstant::now(), answer)
-            };
-            polls.entry(id).or_insert_with(ask).1.clone()
-        };
-        let Ok(answer) = tokio::time::timeout(PROVIDER_WAIT, answer.wait_for(Option::is_some)).await else {
-            return Ok(Poll::Pending);
-        };
-        let answer = answer
-            .ok()
-            .and_then(|answer| answer.clone())
-            .unwrap_or(Ok(Poll::Pending));
-        if !matches!(answer, Ok(Poll::Subject(_))) {
-            self.polls.lock().remove(&id);
-        }
-        answer
-    }
-}
-
 impl KeyService {
     pub(crate) async fn answer_guest(&self, from: IpAddr, request: GuestRequest) -> GuestResponse {
-        if !self.leads() {
+        // A machine may have to ask for a while, as servers move and elect during its join.
+        let is_invited = matches!(&request, GuestRequest::JoinMachine(it) if self.has_ticket(&it.secret));
+        if !self.leads() && is_invited {
+            return GuestResponse::Elsewhere(self.reporter.addresses().1);
+        } else if !self.leads() {
             return GuestResponse::Failed(KeyError::NotLeader.into());
         }
         // Not recorded, or a stranger could fill the audit trail.
-        if let Err(refusal) = self.attempt(Source::address(from)) {
+        if !is_invited && let Err(refusal) = self.attempt(Source::address(from)) {
             return GuestResponse::Failed(refusal.into());
         }
         let what = match &request {
-            GuestRequest::Join { .. } => "a join".to_owned(),
+            GuestRequest::Join { .. } | GuestRequest::JoinMachine(_) => "a join".to_owned(),
             GuestRequest::LogIn { user, .. } => format!("a log-in as {user}"),
             _ => "a log-in by the provider".to_owned(),
         };
@@ -146,6 +64,7 @@ impl KeyService {
                 self.log_in((name, Some(user)), key, format!("by passphrase, from {from}"))
                     .await
             }
+            GuestRequest::JoinMachine(application) => self.join_machine(*application).await,
             GuestRequest::BeginAtProvider => {
                 let begun = self
                     .logins
@@ -222,6 +141,7 @@ impl KeyService {
             key_servers,
             address: None,
             user: None,
+            names: self.reporter.names(),
         }
     }
 }

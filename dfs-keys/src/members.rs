@@ -21,7 +21,7 @@ use crate::service::{KeyService, RECORD_WAIT};
 use crate::updates::Requester;
 use crate::vault::{Change, Ticket, Vault};
 
-const TOKEN_MAX_S: u32 = 7 * 24 * 60 * 60;
+pub(crate) const TOKEN_MAX_S: u32 = 7 * 24 * 60 * 60;
 const OPTIONS_AAD: &[u8] = b"provider options";
 const SUBJECT_MAX_BYTES: usize = 255;
 const CLOCKS_MAY_DIFFER: Duration = Duration::from_mins(10);
@@ -186,7 +186,7 @@ impl KeyService {
     }
 }
 
-fn name_for(
+pub(crate) fn name_for(
     vault: &Vault,
     Invitation {
         role, number, address, ..

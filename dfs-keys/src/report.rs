@@ -1,18 +1,13 @@
 //! What a key server tells the metadata leader, and what it learns in return.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::config::ClusterConfig;
 use dfs_common::wire::keys::{CheckIn, KEY_REPORT_MS, KeyReport, KeyServerAnswer, KeyServerRequest, LogMark};
-use dfs_common::wire::members::{Addresses, Validity};
-use dfs_common::{ErrorCode, MetaId, NodeName, Result, Role};
-use dfs_consensus::room::Room;
-use dfs_consensus::{ConsensusStatus, Replaced, ServiceReport};
+use dfs_common::{ErrorCode, MetaId, Result, Role};
+use dfs_consensus::ConsensusStatus;
 use dfs_net::{BootInstant, wall_clock};
-use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 use tracing::{debug, warn};
 
@@ -25,45 +20,6 @@ const UNREACHED_AFTER: Duration = Duration::from_secs(6);
 /// After this long without an answer, a server elects nobody unless all others agree. The metadata
 /// leader waits longer before it replaces a server without this one's confirmation.
 const OUT_OF_TOUCH_AFTER: Duration = Duration::from_secs(3);
-
-#[derive(Debug)]
-pub(crate) struct Reporter {
-    pub(crate) config: ClusterConfig,
-    pub(crate) replaced: Replaced,
-    pub(crate) service_report: Arc<Mutex<ServiceReport>>,
-    /// See `RaftOptions::committed`.
-    pub(crate) committed: Arc<Mutex<LogMark>>,
-    pub(crate) room: Arc<Room>,
-    /// The last answer.
-    pub(crate) validity: Mutex<Option<Validity>>,
-    /// The term in which this server leads, and since when.
-    pub(crate) leading: Mutex<Option<(u64, BootInstant)>>,
-}
-
-impl Reporter {
-    /// Where the metadata servers and the key servers are now.
-    pub(crate) fn addresses(&self) -> (Addresses, Addresses) {
-        let mut meta: Addresses = self.config.meta_addresses().collect();
-        let mut keys: Addresses = self.config.key_addresses().collect();
-        if let Some(validity) = &*self.validity.lock() {
-            meta.extend(&validity.meta);
-            keys.extend(&validity.key_servers);
-        }
-        (meta, keys)
-    }
-
-    fn configured(&self) -> BTreeMap<NodeName, SocketAddr> {
-        let keys = self
-            .config
-            .key_addresses()
-            .map(|(id, at)| (NodeName::new(Role::Keys, id.0), at));
-        self.config
-            .meta_addresses()
-            .map(|(id, at)| (id.into(), at))
-            .chain(keys)
-            .collect()
-    }
-}
 
 pub(crate) async fn run(service: Arc<KeyService>) {
     let mut leadership = service.consensus.leadership();
@@ -105,6 +61,9 @@ impl KeyService {
             configured: self.reporter.configured(),
             requires,
             committed: leads.then(|| self.consensus.status().last_applied),
+            machine: self.reporter.machine.clone(),
+            farthest: self.endpoint.farthest(),
+            follows_moves: self.reporter.config.follow_moves,
         };
         let KeyServerAnswer::Validity(validity) = self.metadata.ask(KeyServerRequest::Report(Box::new(said))).await?
         else {
@@ -113,6 +72,16 @@ impl KeyService {
         self.endpoint.hear_time(validity.time);
         self.endpoint.refuse(&validity.revoked);
         self.endpoint.hear_key_servers(&validity.key_servers);
+        self.endpoint.hear_names(
+            &self
+                .reporter
+                .config
+                .names
+                .clone()
+                .into_iter()
+                .chain(validity.names.clone())
+                .collect(),
+        );
         self.metadata.0.hear(&validity.meta);
         let replaced = validity.revoked.iter().filter(|(name, _)| name.role == Role::Keys);
         self.reporter
@@ -139,7 +108,8 @@ impl KeyService {
             has_custodians: vault.master.is_some_and(|master| master.custodians.is_some()),
             leads,
             address: self.endpoint.local_address(),
-            log_index: engine.last_log_index,
+            // Its log does not count for the group until it votes.
+            log_index: engine.last_log_index.filter(|_| !engine.joining),
             is_behind: committed != LogMark::UNKNOWN && engine.last_entry < committed,
             unreached: self.unreached(&engine),
             room: self.reporter.room.report(),

@@ -20,13 +20,15 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
 
-use crate::backup::{self, Backups};
+use crate::backup;
+use crate::backup::known::Backups;
 use crate::error::KeyError;
-use crate::guests::Logins;
+use crate::logins::Logins;
 use crate::machine::{Hashed, Machine};
 use crate::masters::Masters;
 use crate::metadata::Metadata;
-use crate::report::{self, Reporter};
+use crate::report;
+use crate::reporter::Reporter;
 use crate::service::KeyService;
 use crate::wrapper::Wrapper;
 use crate::{lost, retire, upkeep};
@@ -34,8 +36,8 @@ use crate::{lost, retire, upkeep};
 /// Covers everything in the data directory. To change that, append an upgrade (docs/UPGRADING.md).
 const FORMAT: Format<'_> = Format {
     oldest: 1,
-    // 2 adds commands and rows, which an older program must not meet.
-    upgrades: &[&[]],
+    // 2 and 3 add commands and rows, which an older program must not meet.
+    upgrades: &[&[], &[]],
 };
 
 /// The log is short, since keys change rarely.
@@ -80,6 +82,7 @@ impl KeyServer {
         }
         let data = lock(&node.data, cluster, name)?;
         let endpoint = Endpoint::bind(&credentials, listen).await?;
+        endpoint.hear_names(&config.names);
         dfs_net::keep_renewed(&endpoint, &config.credentials, config.key_addresses());
         let peers = GroupLeader::new(endpoint.clone(), Role::Keys, config.key_addresses());
         let peers = Arc::new(peers.ok_or(KeyError::NotMember(name))?);
@@ -91,6 +94,7 @@ impl KeyServer {
         let (service_report, replaced) = (Arc::default(), node.data.join("replaced.json"));
         let reporter = Reporter {
             config: config.clone(),
+            machine: dfs_net::machine::report(Some(node), credentials.issue()),
             replaced: Replaced::open(replaced.clone(), endpoint.clone(), Arc::clone(&service_report))
                 .map_err(KeyError::file(replaced))?,
             service_report,

@@ -16,12 +16,12 @@ use tokio::task::JoinSet;
 use tracing::info;
 
 use crate::attempts::{Attempts, Source};
-use crate::backup::Backups;
+use crate::backup::known::Backups;
 use crate::error::KeyError;
-use crate::guests::Logins;
+use crate::logins::Logins;
 use crate::masters::Masters;
 use crate::metadata::Metadata;
-use crate::report::Reporter;
+use crate::reporter::Reporter;
 use crate::vault::{Change, Command, Member, Vault, Volume};
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(3);

@@ -28,6 +28,7 @@ impl KeyService {
             KeyUpdate::SetCustodians(key) => self.set_custodians(by, key).await,
             KeyUpdate::RotateHeld(name) => self.rotate_held(by, name).await,
             KeyUpdate::Invite(invitation) => self.invite(by, peer.issue, invitation).await,
+            KeyUpdate::InviteMachines(invitation) => self.invite_machines(by, peer.issue, invitation).await,
             KeyUpdate::SetLogin { user, name, change } => self.set_login(by, (user, name), change).await,
             KeyUpdate::SetProvider(provider, options) => self.set_provider(by, provider, options).await,
             KeyUpdate::BackupStored(record) => self.note_backup(by, record).await,

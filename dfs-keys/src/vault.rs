@@ -43,6 +43,8 @@ pub(crate) struct Vault {
     pub(crate) backup_plan: Option<BackupPlan>,
     /// Versions that were handed out and are gone, for as long as files may need them.
     pub(crate) lost: BTreeMap<VolumeId, BTreeSet<KekVersion>>,
+    /// By the hash of the secret in the token.
+    pub(crate) machine_tickets: BTreeMap<[u8; 32], crate::machine_ticket::MachineTicket>,
     /// The answers to the last updates, oldest first.
     pub(crate) answers: VecDeque<(UpdateId, KeyResponse)>,
 }
@@ -116,6 +118,7 @@ pub(crate) enum Change {
     Backup(String, Option<BackupRecord>),
     BackupPlan(Option<BackupPlan>),
     Lost(VolumeId, BTreeSet<KekVersion>),
+    MachineTicket([u8; 32], Option<crate::machine_ticket::MachineTicket>),
 }
 
 impl Command {
@@ -169,6 +172,8 @@ impl Vault {
             Change::Backup(place, Some(record)) => drop(self.backups.insert(place, record)),
             Change::Backup(place, None) => drop(self.backups.remove(&place)),
             Change::BackupPlan(plan) => self.backup_plan = plan,
+            Change::MachineTicket(hash, Some(ticket)) => drop(self.machine_tickets.insert(hash, ticket)),
+            Change::MachineTicket(hash, None) => drop(self.machine_tickets.remove(&hash)),
             Change::Lost(id, versions) if versions.is_empty() => drop(self.lost.remove(&id)),
             Change::Lost(id, versions) => drop(self.lost.insert(id, versions)),
         }
@@ -192,6 +197,10 @@ impl Vault {
             .lost
             .iter()
             .map(|(&id, versions)| Change::Lost(id, versions.clone()));
+        let tickets = self
+            .machine_tickets
+            .iter()
+            .map(|(&hash, it)| Change::MachineTicket(hash, Some(it.clone())));
         let settings = [
             Change::Provider(self.provider.clone()),
             Change::ProviderOptions(self.provider_options.clone()),
@@ -203,6 +212,7 @@ impl Vault {
             .chain(members)
             .chain(backups)
             .chain(lost)
+            .chain(tickets)
     }
 
     pub(crate) fn answer(&self, id: UpdateId) -> Option<KeyResponse> {

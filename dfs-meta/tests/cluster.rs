@@ -74,6 +74,8 @@ impl Cluster {
             node: None,
             meta,
             keys: Vec::new(),
+            follow_moves: false,
+            names: [].into(),
         };
         for id in 1..=3 {
             let own = directory.path().join(format!("meta-{id}.credentials"));
@@ -239,6 +241,7 @@ impl User {
             report: 1,
             clock: dfs_net::wall_clock(),
             keys: dfs_common::KeyRevision(0),
+            farthest: None,
         });
         self.ask(&request).await
     }
@@ -253,9 +256,11 @@ impl User {
     async fn wait_for(&self, what: &str, condition: impl Fn(&RoutingTable) -> bool) -> RoutingTable {
         let start = Instant::now();
         let mut known = RoutingVersion(0);
+        let mut table = RoutingTable::default();
         loop {
             let request = MetaRequest::Routing { known, wait_ms: 1_000 };
-            if let MetaResponse::Routing(Some(table)) = self.ask(&request).await {
+            if let MetaResponse::Routing(Some(update)) = self.ask(&request).await {
+                table = update.applied_to(&table).unwrap().as_ref().clone();
                 if condition(&table) {
                     return table;
                 }
@@ -300,7 +305,7 @@ async fn storage(cluster: &Cluster, id: u32) -> Node {
             });
             if let MetaResponse::Heartbeat(answer) = user.ask(&request).await {
                 lease.store(answer.lease, Ordering::Relaxed);
-                routing = answer.routing.map_or(routing, |table| table.version);
+                routing = answer.routing.map_or(routing, |update| update.changed().version);
                 sessions = answer.sessions.map_or(sessions, |list| list.mark());
             }
             tokio::time::sleep(Duration::from_millis(HEARTBEAT_MS)).await;

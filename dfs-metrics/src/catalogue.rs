@@ -223,6 +223,11 @@ singles! {
         ChainsSyncing = "dfs_chains_syncing", None, Gauge, META,
             "Chains that copy to a member that is out of sync. Only at the leader.";
         ExpiringCertificates = "dfs_expiring_certificates", None, Gauge, META, "Certificates in use that have less than a third of their term left. Only at the leader.";
+        ChainsNotSpread = "dfs_chains_not_spread", None, Gauge, META,
+            "Chains with two members in one machine, rack or site, although there are others. Only at the leader.";
+        Machines = "dfs_storage_machines", None, Gauge, META, "Machines with storage nodes. Only at the leader.";
+        RoundTripAllowed = "dfs_round_trip_allowed_seconds", None, Gauge, META,
+            "The round trip between servers that leases allow for; 0 on a local network. Only at the leader.";
         KeyServers = "dfs_key_servers", None, Gauge, META, "Key servers. Only at the leader.";
         KeyServersDown = "dfs_key_servers_down", None, Gauge, META,
             "Key servers that do not report, or run outside their group. Only at the leader.";

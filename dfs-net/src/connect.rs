@@ -1,7 +1,7 @@
 //! Establishes one connection: handshake, identity, `Hello`.
 
 use std::net::SocketAddr;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use dfs_common::wire::{Hello, Introduction, Lane};
@@ -10,13 +10,16 @@ use dfs_crypto::certificate::{PeerIdentity, dns_name};
 use dfs_crypto::identity_of;
 use quinn::{Connection, ConnectionError, VarInt};
 use rustls::pki_types::CertificateDer;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
+use crate::distance::Distance;
 use crate::error::NetError;
 use crate::local::Local;
+use crate::names::Whereabouts;
 use crate::transport::SERVER_WINDOW_BYTES;
 
-/// A handshake that takes longer than this is abandoned and retried.
+/// A handshake is abandoned and retried if the peer's first answer takes longer than this. The rest
+/// gets as long again, and three times as long as that answer took.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// Upper bound for the size of a `Hello`, with a generous margin.
@@ -34,13 +37,17 @@ pub(crate) struct There {
     /// Weak, so that a handle on a peer does not keep the socket open.
     pub(crate) local: Weak<Local>,
     pub(crate) name: NodeName,
-    pub(crate) address: SocketAddr,
+    at: Arc<Whereabouts>,
+    /// Its host name does not count.
+    is_pinned: bool,
+    pub(crate) distance: Arc<Distance>,
 }
 
 /// An established connection and the identity of its peer.
 #[derive(Clone, Debug)]
 pub(crate) struct Standing {
     pub(crate) connection: Connection,
+    pub(crate) address: SocketAddr,
     pub(crate) identity: PeerIdentity,
     pub(crate) met: Introduction,
     /// Protocol version of every message on this connection.
@@ -48,10 +55,45 @@ pub(crate) struct Standing {
 }
 
 impl There {
+    pub(crate) fn new(local: &Arc<Local>, name: NodeName, address: SocketAddr) -> Self {
+        Self {
+            local: Arc::downgrade(local),
+            name,
+            at: Whereabouts::new(address),
+            is_pinned: false,
+            distance: Arc::default(),
+        }
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.at.address()
+    }
+
+    /// The peer at this address only. That nobody listens elsewhere says nothing about a process.
+    pub(crate) fn pinned(&self, address: SocketAddr) -> Self {
+        Self {
+            at: Whereabouts::new(address),
+            is_pinned: true,
+            ..self.clone()
+        }
+    }
+
+    /// Called when it was not reached: its host name may have another address by now.
+    pub(crate) fn look_again(&self) {
+        let Some(local) = self.local.upgrade().filter(|_| !self.is_pinned) else {
+            return;
+        };
+        let host = local.names.lock().get(&self.name).cloned();
+        match host {
+            Some(host) => self.at.failed((self.name, host), local.address.ip()),
+            None => self.at.forget_name(),
+        }
+    }
+
     pub(crate) fn unreachable(&self, reason: impl Into<Cause>) -> NetError {
         NetError::Unreachable {
             peer: self.name,
-            address: self.address,
+            address: self.address(),
             reason: reason.into(),
         }
     }
@@ -59,7 +101,7 @@ impl There {
     pub(crate) fn refused(&self, reason: Cause) -> NetError {
         NetError::Refused {
             peer: self.name,
-            address: self.address,
+            address: self.address(),
             reason,
         }
     }
@@ -77,31 +119,59 @@ impl There {
     }
 
     /// Finds out which process is there now. Costs a handshake.
-    pub(crate) async fn meet(&self) -> Result<Introduction, NetError> {
+    pub(crate) async fn meet(&self) -> Result<(Introduction, SocketAddr), NetError> {
         let standing = self.connect(Lane::Control).await?;
         standing.connection.close(VarInt::from_u32(0), b"met");
-        Ok(standing.met)
+        Ok((standing.met, standing.address))
     }
 
     pub(crate) async fn connect(&self, lane: Lane) -> Result<Standing, NetError> {
+        self.try_connect(lane).await.inspect_err(|_| self.look_again())
+    }
+
+    fn classify(&self, error: ConnectionError) -> NetError {
+        match refusal(&error) {
+            Some(reason) => self.refused(reason),
+            None => self.unreachable(error),
+        }
+    }
+
+    async fn try_connect(&self, lane: Lane) -> Result<Standing, NetError> {
         let local = self
             .local
             .upgrade()
             .ok_or_else(|| self.unreachable("this process closed its endpoint"))?;
-        timeout(CONNECT_TIMEOUT, self.connect_from(&local, lane))
+        let (address, began) = (self.address(), Instant::now());
+        if let Some(host) = local
+            .names
+            .lock()
+            .get(&self.name)
+            .filter(|_| address.ip().is_unspecified())
+        {
+            return Err(self.unreachable(format!("its name {host} does not resolve")));
+        }
+        let mut connecting = local
+            .quic
+            .connect_with(local.client_config(address), address, &dns_name(self.name))
+            .map_err(|error| self.unreachable(error))?;
+        let silent = |_| self.unreachable("no answer to the handshake");
+        let first = timeout(CONNECT_TIMEOUT, connecting.handshake_data())
             .await
-            .unwrap_or_else(|_| Err(self.unreachable("no answer to the handshake")))
+            .map_err(silent)?;
+        first.map_err(|error| self.classify(error))?;
+        let took = began.elapsed();
+        self.distance.note(Instant::now(), took);
+        let rest = self.complete(&local, (connecting, address), lane);
+        timeout(CONNECT_TIMEOUT + 3 * took, rest).await.map_err(silent)?
     }
 
-    async fn connect_from(&self, local: &Local, lane: Lane) -> Result<Standing, NetError> {
-        let classify = |error: ConnectionError| match refusal(&error) {
-            Some(reason) => self.refused(reason),
-            None => self.unreachable(error),
-        };
-        let connecting = local
-            .quic
-            .connect_with(local.client_config(self.address), self.address, &dns_name(self.name))
-            .map_err(|error| self.unreachable(error))?;
+    async fn complete(
+        &self,
+        local: &Local,
+        (connecting, address): (quinn::Connecting, SocketAddr),
+        lane: Lane,
+    ) -> Result<Standing, NetError> {
+        let classify = |error| self.classify(error);
         let connection = connecting.await.map_err(classify)?;
         let identity = peer_certificate(&connection).and_then(|certificate| identity_of(&certificate).ok());
         let identity = match identity {
@@ -121,7 +191,7 @@ impl There {
                 return Err(self.refused("its certificate is not a dfs certificate".into()));
             }
         };
-        local.socket.met(self.address.ip());
+        local.socket.met(address.ip());
         let hello = codec::encode(&(
             Hello {
                 protocols: local.protocols,
@@ -160,6 +230,7 @@ impl There {
         connection.set_receive_window(VarInt::from_u32(SERVER_WINDOW_BYTES));
         Ok(Standing {
             connection,
+            address,
             identity,
             met,
             protocol,

@@ -1,10 +1,11 @@
 //! The handle with which a process sends and answers requests.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::timing::Link;
 use dfs_common::wire::Protocols;
 use dfs_common::wire::members::{Addresses, Revoked};
 use dfs_common::{CertificateIssue, Incarnation, NodeName, Timestamp};
@@ -22,7 +23,7 @@ use crate::peer::{Peer, PeerInner};
 use crate::server::{self, Service};
 
 /// Most peers that are kept when no handle refers to them. A cluster has fewer servers than this.
-const PEERS_KEPT: usize = 1024;
+const PEERS_KEPT: usize = 4_096;
 
 /// How long `close` waits for the peers to be notified.
 const CLOSE_WAIT: Duration = Duration::from_millis(200);
@@ -154,6 +155,35 @@ impl Endpoint {
         self.inner.local.key_servers.lock().clone()
     }
 
+    /// Takes the host names of servers. One is resolved when its server cannot be reached.
+    pub fn hear_names(&self, names: &BTreeMap<NodeName, String>) {
+        self.inner.local.names.lock().clone_from(names);
+    }
+
+    /// Takes the names that metadata and key servers have reported. A replaced server's is another.
+    pub fn hear_reported_names(&self, table: &dfs_common::RoutingTable) {
+        let servers = table
+            .locations
+            .iter()
+            .filter(|(name, _)| name.role != dfs_common::Role::Storage);
+        let names = servers.filter_map(|(&name, location)| Some((name, location.host.clone()?)));
+        self.inner.local.names.lock().extend(names);
+    }
+
+    /// The peer with the longest round trip, among those that were called lately. `None`: all are
+    /// near.
+    #[must_use]
+    pub fn farthest(&self) -> Option<Link> {
+        let (now, peers) = (tokio::time::Instant::now(), self.inner.peers.lock());
+        let links = peers.iter().map(|(&(peer, _), inner)| Link {
+            peer,
+            round_trip_ms: inner.steady_distance(now).as_millis() as u32,
+        });
+        links
+            .filter(|link| link.round_trip_ms > 0)
+            .max_by_key(|link| link.round_trip_ms)
+    }
+
     /// Takes the time of the metadata group, by which the certificates of peers expire.
     pub fn hear_time(&self, time: Timestamp) {
         self.inner.local.valid.hear_time(time);
@@ -201,11 +231,7 @@ impl Endpoint {
         if peers.len() >= PEERS_KEPT {
             peers.retain(|_, peer| Arc::strong_count(peer) > 1);
         }
-        let there = There {
-            local: Arc::downgrade(&self.inner.local),
-            name,
-            address,
-        };
+        let there = There::new(&self.inner.local, name, address);
         let peer = Arc::new(PeerInner::new(there, self.inner.local.name));
         peers.insert((name, address), Arc::clone(&peer));
         Peer::from(peer)

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
+use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::{SpanId, Trace, TraceId};
 use quinn::{ReadExactError, RecvStream, SendStream, WriteError};
 
@@ -56,14 +56,18 @@ pub(crate) enum FrameError {
 }
 
 pub(crate) const fn is_within_limits(header_bytes: usize, payload_bytes: usize) -> bool {
-    header_bytes <= MAX_HEADER_SIZE_BYTES && payload_bytes <= MAX_PAYLOAD_SIZE_BYTES
+    header_bytes <= MAX_ANSWER_SIZE_BYTES && payload_bytes <= MAX_PAYLOAD_SIZE_BYTES
 }
 
 impl Prefix {
     pub(crate) fn parse(bytes: [u8; PREFIX_BYTES]) -> Result<Self, FrameError> {
+        Self::parse_within(bytes, MAX_HEADER_SIZE_BYTES)
+    }
+
+    fn parse_within(bytes: [u8; PREFIX_BYTES], header_max: usize) -> Result<Self, FrameError> {
         let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
         let (header, payload) = (word(4) as usize, word(8) as usize);
-        if !is_within_limits(header, payload) {
+        if header > header_max || payload > MAX_PAYLOAD_SIZE_BYTES {
             return Err(FrameError::TooBig { header, payload });
         }
         Ok(Self {
@@ -88,6 +92,12 @@ pub(crate) async fn read_prefix(stream: &mut RecvStream) -> Result<Prefix, Frame
     let mut bytes = [0; PREFIX_BYTES];
     stream.read_exact(&mut bytes).await?;
     Prefix::parse(bytes)
+}
+
+pub(crate) async fn read_answer_prefix(stream: &mut RecvStream) -> Result<Prefix, FrameError> {
+    let mut bytes = [0; PREFIX_BYTES];
+    stream.read_exact(&mut bytes).await?;
+    Prefix::parse_within(bytes, MAX_ANSWER_SIZE_BYTES)
 }
 
 /// Encodes the trace context of a request, with no capability.

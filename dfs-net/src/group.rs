@@ -63,6 +63,11 @@ impl<D: Default> Servers<D> {
         }
     }
 
+    /// The configuration corrects itself, so nobody has to be told that it is out of date.
+    pub fn forget_configured(&mut self) {
+        self.configured.clear();
+    }
+
     /// The addresses of the servers in the configuration.
     pub const fn configured(&self) -> &BTreeMap<MetaId, SocketAddr> {
         &self.configured

@@ -1,7 +1,7 @@
 //! Callers without a certificate, which only key servers accept. A guest sends one small request
 //! and gets one answer.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +24,9 @@ use crate::transport::{self, Transports};
 const GUESTS_MAX: usize = 32;
 
 const MESSAGE_MAX_BYTES: usize = 16 << 10;
+
+/// A machine gets a certificate for each of its disks.
+const ANSWER_MAX_BYTES: usize = 256 << 10;
 
 /// For a message to travel, and for the work in between.
 const TRANSFER: Duration = Duration::from_secs(2);
@@ -104,11 +107,7 @@ pub async fn ask_as_guest(
         QuicClientConfig::try_from(tls).map_err(NetError::credentials)?,
     ));
     config.transport_config(Transports::new().toward(address.ip()));
-    let any: SocketAddr = match address {
-        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
-        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
-    };
-    let socket = transport::socket(any).await?;
+    let socket = transport::socket(transport::any_address_like(address)).await?;
     let endpoint = quinn::Endpoint::new(transport::endpoint_config(), None, socket, Arc::new(TokioRuntime));
     let endpoint = endpoint.map_err(|error| unreachable(error.into()))?;
     let connecting = endpoint.connect_with(config, address, &dns_name(peer));
@@ -122,7 +121,7 @@ pub async fn ask_as_guest(
         let (mut send, mut recv) = connection.open_bi().await?;
         send.write_all(&request).await?;
         send.finish()?;
-        Ok::<_, Cause>(recv.read_to_end(MESSAGE_MAX_BYTES).await?)
+        Ok::<_, Cause>(recv.read_to_end(ANSWER_MAX_BYTES).await?)
     };
     let answer = timeout(WORK + 2 * TRANSFER, exchange).await;
     connection.close(VarInt::from_u32(0), b"done");

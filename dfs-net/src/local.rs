@@ -1,6 +1,7 @@
 //! This process as a party to connections: its socket, its identity, and its QUIC configurations.
 //! Connections in both directions need them.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -33,6 +34,8 @@ pub(crate) struct Local {
     pub(crate) valid: Valid,
     /// Key servers that have moved, as the metadata group has told this process.
     pub(crate) key_servers: Mutex<Addresses>,
+    /// The host names of servers.
+    pub(crate) names: Mutex<BTreeMap<NodeName, String>>,
     pub(crate) refusals: Refusals,
     transports: Transports,
     pub(crate) presented: Mutex<Presented>,
@@ -93,6 +96,7 @@ impl Local {
             watch_secret: Arc::new(WatchSecret::draw()?),
             valid: Valid::default(),
             key_servers: Mutex::default(),
+            names: Mutex::default(),
             refusals: Refusals::default(),
             transports: Transports::new(),
             presented,

@@ -1,6 +1,8 @@
 //! The requesting side of connections to another process. Each lane has its own connections, which
-//! are made when needed. All requests that wait for a connection share one attempt. A client closes
-//! the connections that it does not use.
+//! are made when needed. All requests that wait for a connection share one attempt. Clients and
+//! storage nodes close the connections that they do not use.
+//!
+//! A deadline is time for the peer's work. If the peer is far away, its round trips come on top.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -9,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::Trace;
-use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
+use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Introduction, Lane};
 use dfs_common::{Backoff, ErrorCode, Incarnation, NodeName, Reason, Role, codec};
@@ -24,6 +26,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::boxed::BoxFuture;
 use crate::connect::{Standing, There, refusal};
+use crate::distance::NEAR;
 use crate::error::NetError;
 use crate::frame::{self, FrameError, ORIGIN_BYTES, PREFIX_BYTES};
 use crate::liveness;
@@ -40,9 +43,12 @@ const _: () = assert!(
     "the largest request fits the window"
 );
 
-/// A client closes a connection that has had no request for one to two times this long. Keeping it
-/// costs both sides several packets a second, and a cluster has far more clients than servers.
+/// Clients and storage nodes close a connection that has had no request for one to two times this
+/// long. Keeping it costs both sides several packets a second, and there are many of them.
 const UNUSED: Duration = Duration::from_secs(5);
+
+/// A request on a new connection takes three round trips.
+const ROUND_TRIPS: u32 = 3;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
@@ -90,7 +96,7 @@ impl Drop for PeerInner {
 
 impl std::fmt::Debug for PeerInner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Peer({} at {})", self.there.name, self.there.address)
+        write!(f, "Peer({} at {})", self.there.name, self.there.address())
     }
 }
 
@@ -103,6 +109,8 @@ struct Slot {
     /// own budget, so that they never wait for long ones. See [`CLIENT_WINDOW_BYTES`].
     short: Semaphore,
     long: Semaphore,
+    /// Each request in flight has a clone.
+    users: Arc<()>,
 }
 
 impl Default for Slot {
@@ -111,6 +119,7 @@ impl Default for Slot {
             state: Mutex::default(),
             short: Semaphore::new(SHORT_KIB),
             long: Semaphore::new(LONG_KIB),
+            users: Arc::default(),
         }
     }
 }
@@ -150,7 +159,7 @@ impl Peer {
 
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        self.inner.there.address
+        self.inner.there.address()
     }
 
     /// Whether the control lane is connected at this moment.
@@ -169,6 +178,12 @@ impl Peer {
     #[must_use]
     pub fn round_trip(&self) -> Option<Duration> {
         self.inner.control.standing().map(|standing| standing.connection.rtt())
+    }
+
+    /// The shortest round trip of the last seconds in which it was called. Zero if it is near.
+    #[must_use]
+    pub fn distance(&self) -> Duration {
+        self.inner.there.distance.get()
     }
 
     /// Sends a request and waits for its response. `deadline` limits the whole exchange. Dropping
@@ -191,7 +206,7 @@ impl Peer {
         }
         let inner = &self.inner;
         let (header, payload) = inner.measured(lane, &header, payload, deadline).await?;
-        Ok((codec::decode(&header)?, payload))
+        Ok((codec::decode_within::<MAX_ANSWER_SIZE_BYTES, _>(&header)?, payload))
     }
 
     /// Returns when the `expected` process is certainly dead. Without `expected`, watches the
@@ -216,6 +231,10 @@ impl PeerInner {
         }
     }
 
+    pub(crate) fn steady_distance(&self, now: Instant) -> Duration {
+        self.there.distance.steady(now)
+    }
+
     /// Closes every connection, which fails all requests on them.
     pub(crate) fn close(&self, reason: &str) {
         for slot in self.bulk.iter().chain([&self.control]) {
@@ -238,7 +257,7 @@ impl PeerInner {
         payload: &[Bytes],
         deadline: Duration,
     ) -> Result<(Bytes, Bytes), NetError> {
-        let (peer, address) = (self.there.name, self.there.address);
+        let (peer, address) = (self.there.name, self.there.address());
         let span = Span::child(
             SpanKind::Call,
             "call",
@@ -248,7 +267,15 @@ impl PeerInner {
             },
         );
         let trace = span.trace().or_else(trace::current).unwrap_or_else(trace::draw);
-        let answer = timeout(deadline, self.exchange((lane, trace), header, payload, deadline)).await;
+        let mut exchange = self.exchange((lane, trace), header, payload, deadline);
+        let mut answer = timeout(deadline, &mut exchange).await;
+        if answer.is_err()
+            && let more = ROUND_TRIPS * self.there.distance.get()
+            && !more.is_zero()
+        {
+            answer = timeout(more, &mut exchange).await;
+        }
+        drop(exchange);
         let answer = answer.unwrap_or(Err(NetError::Timeout {
             peer,
             address,
@@ -270,6 +297,7 @@ impl PeerInner {
                 Lane::Control => &self.control,
                 Lane::Bulk => &self.bulk[self.turn.fetch_add(1, Ordering::Relaxed) % BULK_CONNECTIONS],
             };
+            let _in_use = Arc::clone(&slot.users);
             let size_kib = (PREFIX_BYTES + ORIGIN_BYTES + header.len() + payload.iter().map(Bytes::len).sum::<usize>())
                 .div_ceil(1024);
             let window = if size_kib <= SHORT_MAX_KIB {
@@ -281,7 +309,8 @@ impl PeerInner {
                 Role::Client => window.acquire_many(size_kib as u32).await.ok(),
                 Role::Meta | Role::Storage | Role::Admin | Role::Keys => None,
             };
-            let (send, recv) = self.open(slot, lane).await?;
+            let (send, recv, connection) = self.open(slot, lane).await?;
+            let began = Instant::now();
             let mut send = ResetOnDrop(send);
             let mut recv = recv;
             let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
@@ -298,7 +327,13 @@ impl PeerInner {
                 }
                 _ => self.there.unreachable(error),
             };
-            let prefix = frame::read_prefix(&mut recv).await.map_err(broken)?;
+            let prefix = frame::read_answer_prefix(&mut recv).await.map_err(broken)?;
+            let now = Instant::now();
+            // The peer's work is no part of the round trip, and QUIC's own estimate falls slowly.
+            let took = now - began;
+            self.there
+                .distance
+                .note(now, if took < NEAR { took } else { took.min(connection.rtt()) });
             let answer = frame::read_body(&mut recv, prefix).await.map_err(broken)?;
             if answer.word == 0 {
                 Ok((answer.header, answer.payload))
@@ -310,11 +345,15 @@ impl PeerInner {
 
     /// Opens a stream on an existing connection. If that connection turns out to be dead before
     /// anything was sent, a new one replaces it.
-    async fn open(&self, slot: &Arc<Slot>, lane: Lane) -> Result<(SendStream, RecvStream), NetError> {
+    async fn open(
+        &self,
+        slot: &Arc<Slot>,
+        lane: Lane,
+    ) -> Result<(SendStream, RecvStream, quinn::Connection), NetError> {
         loop {
             let standing = self.connection(slot, lane).await?;
             match standing.connection.open_bi().await {
-                Ok(streams) => return Ok(streams),
+                Ok((send, recv)) => return Ok((send, recv, standing.connection)),
                 Err(error) => match refusal(&error) {
                     Some(reason) => return Err(self.there.refused(reason)),
                     None => slot.forget(&standing),
@@ -343,14 +382,14 @@ impl PeerInner {
             .clone()
             .unwrap_or_else(|| Err(self.there.unreachable("no attempt")));
         if let Ok(standing) = &result {
-            self.keep_watch(standing.met);
+            self.keep_watch(standing.met, standing.address);
         }
         result
     }
 
     /// Watches the process through its kernel, because a process that is killed cannot notify its
     /// peers. When it dies, every request in flight to it fails at once.
-    fn keep_watch(&self, met: Introduction) {
+    fn keep_watch(&self, met: Introduction, address: SocketAddr) {
         let mut watch = self.watch.lock();
         if let Some((process, task)) = &*watch {
             if *process == met.process && !task.is_finished() {
@@ -362,10 +401,10 @@ impl PeerInner {
         for slot in &slots {
             slot.close("another process has taken its place", |other| other != met.process);
         }
-        let (there, me, gone) = (self.there.clone(), self.me, Arc::clone(&self.gone));
+        let (there, me, gone) = (self.there.pinned(address), self.me, Arc::clone(&self.gone));
         let task = tokio::spawn(async move {
             liveness::death(&there, me, met).await;
-            tracing::debug!(peer = %there.name, address = %there.address, "its process died");
+            tracing::debug!(peer = %there.name, address = %there.address(), "its process died");
             gone.store(true, Ordering::Release);
             for slot in slots {
                 slot.close("its process died", |other| other == met.process);
@@ -379,15 +418,16 @@ impl PeerInner {
     fn start(&self, slot: &Arc<Slot>, state: &mut SlotState, lane: Lane) -> Attempt {
         let (publish, attempt) = watch::channel(None);
         state.attempt = Some(attempt.clone());
-        let (not_before, is_client) = (state.not_before, self.me.role == Role::Client);
+        let (not_before, closes_unused) = (state.not_before, matches!(self.me.role, Role::Client | Role::Storage));
         let (slot, there, gone) = (Arc::clone(slot), self.there.clone(), Arc::clone(&self.gone));
         tokio::spawn(async move {
             if let Some(not_before) = not_before {
                 sleep_until(not_before).await;
             }
-            let deserted = gone.load(Ordering::Acquire) && liveness::is_deserted(there.address).await;
+            let deserted = gone.load(Ordering::Acquire) && liveness::is_deserted(there.address()).await;
             let result = if deserted {
-                let (peer, address) = (there.name, there.address);
+                there.look_again();
+                let (peer, address) = (there.name, there.address());
                 Err(NetError::NobodyListens { peer, address })
             } else {
                 gone.store(false, Ordering::Release);
@@ -400,7 +440,7 @@ impl PeerInner {
             let result = result.and_then(|standing| there.still_accepts(standing));
             state.finish(&result);
             drop(state);
-            if is_client && let Ok(standing) = &result {
+            if closes_unused && let Ok(standing) = &result {
                 tokio::spawn(close_when_unused(
                     Arc::downgrade(&slot),
                     standing.connection.stable_id(),
@@ -412,7 +452,7 @@ impl PeerInner {
     }
 }
 
-/// Watches one connection of a client, until it is closed or replaced.
+/// Watches one connection, until it is closed or replaced.
 async fn close_when_unused(slot: Weak<Slot>, connection: usize) {
     loop {
         sleep(UNUSED).await;
@@ -422,8 +462,8 @@ async fn close_when_unused(slot: Weak<Slot>, connection: usize) {
         let Some(standing) = state.standing().filter(is_watched) else {
             return;
         };
-        // A request takes its permits before it looks for the connection under this lock.
-        let is_idle = slot.short.available_permits() == SHORT_KIB && slot.long.available_permits() == LONG_KIB;
+        // A request counts as a user before it looks for the connection under this lock.
+        let is_idle = Arc::strong_count(&slot.users) == 1;
         if !std::mem::take(&mut state.was_used) && is_idle {
             state.standing = None;
             standing.connection.close(VarInt::from_u32(0), b"unused");

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dfs_common::config::Pacing;
-use dfs_common::units::{MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
+use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::wire::members::{GuestRequest, GuestResponse};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::{Hello, Lane};
@@ -446,7 +446,7 @@ async fn answer(send: &mut SendStream, result: Result<Outgoing, Error>) {
         Err(error) => (1, error_response(&error)),
     };
     let payload_size = outgoing.payload_bytes();
-    let (status, outgoing) = if outgoing.header.len() > MAX_HEADER_SIZE_BYTES || payload_size > MAX_PAYLOAD_SIZE_BYTES {
+    let (status, outgoing) = if outgoing.header.len() > MAX_ANSWER_SIZE_BYTES || payload_size > MAX_PAYLOAD_SIZE_BYTES {
         (
             1,
             error_response(

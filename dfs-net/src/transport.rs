@@ -6,7 +6,7 @@
 //! default one deadlocks the handshake at such an MTU. On a network the MTU is discovered, and
 //! segmentation offload does the batching.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +24,9 @@ const KEEP_ALIVE: Duration = Duration::from_millis(150);
 
 /// Largest UDP payload of IPv4.
 const LOOPBACK_MTU: u16 = 65_507;
+
+/// Loopback carries 65,536 bytes, of which the headers of IPv6 and UDP take 48.
+const LOOPBACK_MTU_V6: u16 = 65_488;
 /// Segmentation offload sends ten segments at a time, which must fit into 64 KiB.
 const NETWORK_MTU_MAX: u16 = 6_400;
 
@@ -48,21 +51,12 @@ const SOCKET_BUFFER_BYTES: usize = 16 << 20;
 #[derive(Clone, Debug)]
 pub(crate) struct Transports {
     loopback: Arc<TransportConfig>,
+    loopback_v6: Arc<TransportConfig>,
     network: Arc<TransportConfig>,
 }
 
 impl Transports {
     pub(crate) fn new() -> Self {
-        let mut loopback = common();
-        let mut congestion = CubicConfig::default();
-        congestion.initial_window(LOOPBACK_WINDOW_BYTES);
-        loopback
-            .initial_mtu(LOOPBACK_MTU)
-            .mtu_discovery_config(None)
-            .enable_segmentation_offload(false)
-            .initial_rtt(Duration::from_millis(5))
-            .congestion_controller_factory(Arc::new(congestion));
-
         let mut network = common();
         let mut discovery = MtuDiscoveryConfig::default();
         discovery.upper_bound(NETWORK_MTU_MAX);
@@ -73,17 +67,38 @@ impl Transports {
             .initial_rtt(Duration::from_millis(20))
             .congestion_controller_factory(Arc::new(congestion));
         Self {
-            loopback: Arc::new(loopback),
+            loopback: loopback(LOOPBACK_MTU),
+            loopback_v6: loopback(LOOPBACK_MTU_V6),
             network: Arc::new(network),
         }
     }
 
     pub(crate) fn toward(&self, address: IpAddr) -> Arc<TransportConfig> {
-        Arc::clone(if address.is_loopback() {
-            &self.loopback
-        } else {
-            &self.network
+        Arc::clone(match address.to_canonical() {
+            address if !address.is_loopback() => &self.network,
+            IpAddr::V4(_) => &self.loopback,
+            IpAddr::V6(_) => &self.loopback_v6,
         })
+    }
+}
+
+fn loopback(mtu: u16) -> Arc<TransportConfig> {
+    let (mut config, mut congestion) = (common(), CubicConfig::default());
+    congestion.initial_window(LOOPBACK_WINDOW_BYTES);
+    config
+        .initial_mtu(mtu)
+        .mtu_discovery_config(None)
+        .enable_segmentation_offload(false)
+        .initial_rtt(Duration::from_millis(5))
+        .congestion_controller_factory(Arc::new(congestion));
+    Arc::new(config)
+}
+
+/// Any address and port in the family of this one.
+pub(crate) fn any_address_like(address: SocketAddr) -> SocketAddr {
+    match address {
+        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
+        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
     }
 }
 

@@ -66,10 +66,12 @@ impl Valid {
         let least = self.required.borrow().get(&name).copied();
         match least.filter(|&least| issue < least) {
             Some(least) if !expires(name.role) => Err(format!(
-                "another machine has taken the place of {name}: the certificate has issue {issue}, and {least} is required; stop the old machine for good"
+                "{} the certificate has issue {issue}, and {least} is required; stop the old machine for good",
+                replaced(name)
             )),
             Some(least) => Err(format!(
-                "the certificate of {name} is revoked; ask an administrator for new credentials of issue {least}"
+                "{} ask an administrator for new credentials of issue {least}",
+                revoked(name)
             )),
             None => self.time().map_or(Ok(()), |now| check_expiry(identity, now)),
         }
@@ -92,6 +94,23 @@ impl Valid {
             let _ = tokio::time::timeout(pause, required.changed()).await;
         }
     }
+}
+
+fn replaced(name: NodeName) -> String {
+    format!("another machine has taken the place of {name}:")
+}
+
+fn revoked(name: NodeName) -> String {
+    format!("the certificate of {name} is revoked;")
+}
+
+/// Whether a server has refused the certificate of `name` for good. QUIC carries the reason as
+/// text.
+#[must_use]
+pub fn is_ended(name: NodeName, error: &dfs_common::Error) -> bool {
+    [replaced(name), revoked(name)]
+        .iter()
+        .any(|reason| error.detail.contains(reason))
 }
 
 /// # Errors

@@ -98,6 +98,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "dfs-cli",
         &[
+            "dfs-net",
             "dfs-allocator",
             "dfs-sla",
             "dfs-otlp",

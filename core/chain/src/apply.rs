@@ -1,11 +1,12 @@
 //! Applies cluster events to the routing table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use dfs_common::layout::FIRST_TABLE;
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::{
-    ChainId, ChainInfo, ChainMember, ChainTable, ChainTableId, Duty, Epoch, MemberState, NodeInfo, Rest, RoutingTable,
-    StorageId, StoreId,
+    ChainId, ChainInfo, ChainMember, ChainTable, ChainTableId, Duty, Epoch, MemberState, NodeInfo, Rest, Role,
+    RoutingTable, StorageId, StoreId,
 };
 
 use super::event::ChainEvent;
@@ -17,7 +18,7 @@ use crate::event::ClusterEvent;
 /// version has risen by one.
 pub fn apply(routing: &mut RoutingTable, events: &[ClusterEvent]) -> bool {
     let mut changed = false;
-    let mut moves = Vec::new();
+    let (mut moves, mut moving) = (Vec::new(), BTreeSet::new());
     let mut reports: BTreeMap<ChainId, Vec<ChainEvent>> = BTreeMap::new();
     for event in events {
         let (chain, report) = match *event {
@@ -34,10 +35,15 @@ pub fn apply(routing: &mut RoutingTable, events: &[ClusterEvent]) -> bool {
             ClusterEvent::Leave { chain, epoch, node } => (chain, ChainEvent::Leave { node, epoch }),
             ClusterEvent::Renew { chain, epoch } => (chain, ChainEvent::Renew { epoch }),
             ClusterEvent::Rotate { chain, epoch } => (chain, ChainEvent::Rotate { epoch }),
-            ClusterEvent::NodeUp { .. } | ClusterEvent::NodeDown { .. } => {
+            ClusterEvent::NodeUp { node, .. } | ClusterEvent::NodeDown { node, .. } => {
+                moving.insert(node);
                 let (touched, event) = register(routing, event, &moves);
                 changed |= touched;
                 moves.extend(event);
+                continue;
+            }
+            _ => {
+                changed |= note(routing, event);
                 continue;
             }
         };
@@ -46,6 +52,9 @@ pub fn apply(routing: &mut RoutingTable, events: &[ClusterEvent]) -> bool {
     if !moves.is_empty() || !reports.is_empty() {
         for chain in routing.chains.values_mut() {
             let mut events = reports.remove(&chain.id).unwrap_or_default();
+            if events.is_empty() && !chain.members.iter().any(|member| moving.contains(&member.node)) {
+                continue;
+            }
             events.extend(&moves);
             if let Some(next) = next_chain(chain, &events) {
                 *chain = next;
@@ -120,6 +129,8 @@ fn register(routing: &mut RoutingTable, event: &ClusterEvent, moves: &[ChainEven
                 store,
                 alive: true,
                 duty: known.map_or(Duty::Active, |info| info.duty),
+                weight: known.map_or(0, |info| info.weight),
+                is_retiring: known.is_some_and(|info| info.is_retiring),
             };
             let before = routing.nodes.insert(node, now.clone());
             match before {
@@ -140,20 +151,38 @@ fn register(routing: &mut RoutingTable, event: &ClusterEvent, moves: &[ChainEven
             }
             _ => (false, None),
         },
-        ClusterEvent::Resynced { .. }
-        | ClusterEvent::Join { .. }
-        | ClusterEvent::Leave { .. }
-        | ClusterEvent::Renew { .. }
-        | ClusterEvent::Rotate { .. }
-        | ClusterEvent::Settled { .. }
-        | ClusterEvent::Rest { .. } => (false, None),
+        _ => (false, None),
     }
 }
 
-/// Creates the first table as soon as there are enough nodes for complete chains. Later nodes do
-/// not change the table, because the layouts of existing files refer to it.
+/// Applies an event that changes no existing chain. Returns whether the table changed.
+fn note(routing: &mut RoutingTable, event: &ClusterEvent) -> bool {
+    match *event {
+        ClusterEvent::Located { server, ref location } => {
+            routing.locations.insert(server, location.clone()).as_ref() != Some(location)
+        }
+        ClusterEvent::Weighted { node, weight } => {
+            let info = routing.nodes.get_mut(&node);
+            info.is_some_and(|info| std::mem::replace(&mut info.weight, weight) != weight)
+        }
+        ClusterEvent::Timed { from, to } if from == routing.timing => std::mem::replace(&mut routing.timing, to) != to,
+        ClusterEvent::NewTable { after, ref chains } if after == routing.default_table => {
+            let is_sound = !chains.is_empty() && chains.iter().flatten().all(|node| routing.nodes.contains_key(node));
+            if is_sound {
+                let id = ChainTableId(after.unwrap_or(FIRST_TABLE).0 + 1);
+                add_table(routing, id, chains.iter().map(|members| members.to_vec()).collect());
+            }
+            is_sound
+        }
+        _ => false,
+    }
+}
+
+/// Creates the first table as soon as there are enough nodes for complete chains. With more nodes
+/// there is a choice, which the leader makes by their locations. Logs up to format 17 have none.
 fn create_first_table(routing: &mut RoutingTable) -> bool {
-    if routing.default_table.is_some() {
+    let is_located = || routing.locations.keys().any(|server| server.role == Role::Storage);
+    if routing.default_table.is_some() || (routing.nodes.len() > REPLICATION_TARGET && is_located()) {
         return false;
     }
     let nodes: Vec<StorageId> = routing.nodes.keys().copied().collect();
@@ -161,7 +190,11 @@ fn create_first_table(routing: &mut RoutingTable) -> bool {
     if plan.is_empty() {
         return false;
     }
-    let table = ChainTableId(1);
+    add_table(routing, FIRST_TABLE, plan);
+    true
+}
+
+fn add_table(routing: &mut RoutingTable, table: ChainTableId, plan: Vec<Vec<StorageId>>) {
     let first = routing.chains.keys().next_back().map_or(1, |id| id.0 + 1);
     let mut chains = Vec::with_capacity(plan.len());
     for (number, members) in (first..).zip(plan) {
@@ -196,5 +229,4 @@ fn create_first_table(routing: &mut RoutingTable) -> bool {
     }
     routing.tables.insert(table, ChainTable { id: table, chains });
     routing.default_table = Some(table);
-    true
 }

@@ -82,6 +82,7 @@ pub fn administer(routing: &mut RoutingTable, node: StorageId, action: NodeActio
             check_drain(routing, node)?;
             before != Duty::Draining
         }
+        NodeAction::Retire => !info.is_retiring,
         NodeAction::Undrain => before == Duty::Draining,
         NodeAction::BeginMaintenance if before == Duty::Draining => {
             return Err(Refusal::Drains(name).into());
@@ -91,6 +92,7 @@ pub fn administer(routing: &mut RoutingTable, node: StorageId, action: NodeActio
         NodeAction::Remove => {
             check_remove(routing, node)?;
             routing.nodes.remove(&node);
+            routing.locations.remove(&name);
             routing.version = routing.version.next();
             return Ok(true);
         }
@@ -104,10 +106,11 @@ pub fn administer(routing: &mut RoutingTable, node: StorageId, action: NodeActio
     };
     if changed && let Some(info) = routing.nodes.get_mut(&node) {
         info.duty = match action {
-            NodeAction::Drain => Duty::Draining,
+            NodeAction::Drain | NodeAction::Retire => Duty::Draining,
             NodeAction::BeginMaintenance => Duty::Maintenance,
             _ => Duty::Active,
         };
+        info.is_retiring = action == NodeAction::Retire;
         routing.version = routing.version.next();
     }
     Ok(changed)

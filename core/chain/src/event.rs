@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use dfs_common::{ChainId, Epoch, Incarnation, Rest, StorageId, StoreId};
+use dfs_common::level::REPLICATION_TARGET;
+use dfs_common::{ChainId, ChainTableId, Epoch, Incarnation, Location, NodeName, Rest, StorageId, StoreId, Timing};
 use serde::{Deserialize, Serialize};
 
 /// Events that change nodes and chains. [`apply`](crate::apply()) applies them to the routing
@@ -18,7 +19,10 @@ pub enum ClusterEvent {
         address: SocketAddr,
     },
     /// The node's lease has expired, or it has reported a fault.
-    NodeDown { node: StorageId, incarnation: Incarnation },
+    NodeDown {
+        node: StorageId,
+        incarnation: Incarnation,
+    },
     /// Copying to a syncing member has finished in this epoch.
     Resynced {
         chain: ChainId,
@@ -26,9 +30,16 @@ pub enum ClusterEvent {
         node: StorageId,
     },
     /// The chain's second member now has everything that it may have lacked when this epoch began.
-    Settled { chain: ChainId, epoch: Epoch },
+    Settled {
+        chain: ChainId,
+        epoch: Epoch,
+    },
     /// The chain has come to rest, or has left rest.
-    Rest { chain: ChainId, epoch: Epoch, rest: Rest },
+    Rest {
+        chain: ChainId,
+        epoch: Epoch,
+        rest: Rest,
+    },
     /// A node becomes a member of a chain. Like the events below, it has no effect if the chain is
     /// no longer in this epoch.
     Join {
@@ -43,10 +54,36 @@ pub enum ClusterEvent {
         node: StorageId,
     },
     /// A member that has stopped serving in this epoch stays after all.
-    Renew { chain: ChainId, epoch: Epoch },
+    Renew {
+        chain: ChainId,
+        epoch: Epoch,
+    },
     /// The head, which has stopped serving in this epoch, becomes the tail. All members of the
     /// chain must serve.
-    Rotate { chain: ChainId, epoch: Epoch },
+    Rotate {
+        chain: ChainId,
+        epoch: Epoch,
+    },
+    /// A server has reported where it stands.
+    Located {
+        server: NodeName,
+        location: Location,
+    },
+    Weighted {
+        node: StorageId,
+        weight: u64,
+    },
+    /// It has no effect unless the timing is still `from`.
+    Timed {
+        from: Timing,
+        to: Timing,
+    },
+    /// New files use a table of new chains with these members. It has no effect if another table
+    /// has been added since `after` was the last.
+    NewTable {
+        after: Option<ChainTableId>,
+        chains: Vec<[StorageId; REPLICATION_TARGET]>,
+    },
 }
 
 /// Events that affect one chain.

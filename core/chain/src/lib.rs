@@ -16,24 +16,30 @@
 #![deny(clippy::disallowed_types)]
 
 mod apply;
+mod domains;
 mod duty;
 mod event;
+mod growth;
 mod members;
 mod moves;
 mod next;
 mod plan;
 mod reports;
+mod rotation;
 mod servers;
 mod table;
 mod way_out;
 
 pub use apply::{apply, refused};
+pub use domains::{DomainKind, Domains};
 pub use duty::administer;
 pub use event::{ChainEvent, ClusterEvent};
-pub use moves::{Move, SPARE_AFTER_MS, plan_moves, plan_rotation};
+pub use growth::{plan_growth, plan_table};
+pub use moves::{Move, SPARE_AFTER_MS, plan_moves};
 pub use next::next_chain;
 pub use plan::plan_chains;
 pub use reports::complete_reports;
+pub use rotation::plan_rotation;
 pub use servers::{check_issue, check_place, move_meta};
 pub use table::table_markdown;
 pub use way_out::{Heir, WayOut, way_out};
@@ -54,6 +60,8 @@ pub fn settle_all(routing: &mut dfs_common::RoutingTable) -> bool {
 
 #[cfg(test)]
 mod moving_tests;
+#[cfg(test)]
+mod placement_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

@@ -2,16 +2,23 @@
 //! move in progress is visible in the table, so a new leader continues where the previous one
 //! stopped, and a move that is no longer wanted is undone.
 //!
-//! Rules, in this order: a member that is draining or stays away is replaced; a chain with more
-//! members than it needs loses one; a node with few chains takes over chains from a node with many.
+//! Rules, in this order: a chain with more members than it needs loses one; a member that is
+//! draining or stays away is replaced; a chain with two members in one failure domain gets another;
+//! a node with few chains for its weight takes over chains from a node with many. Each table is
+//! balanced by itself, because only its own chains are alike in size.
+//!
 //! The new member joins first and is brought up to date. A member leaves only when three others
 //! serve. A node receives only a few chains at a time.
 
+use std::cell::Cell;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::level::REPLICATION_TARGET;
-use dfs_common::{ChainId, ChainInfo, Duty, Epoch, MemberState, NodeInfo, RoutingTable, StorageId};
+use dfs_common::{ChainId, ChainInfo, Duty, Epoch, MemberState, RoutingTable, StorageId};
 
+use super::domains::{Domains, Place, Spread, spread};
+use super::growth::{weights, willing};
 use super::members::{MAX_MEMBERS, may_leave};
 
 /// How long a member may be away before another node takes its place. Copying all its data costs
@@ -38,186 +45,321 @@ pub enum Move {
     Rotate { chain: ChainId, epoch: Epoch },
 }
 
+/// A chain moves if the giver stays above the taker with this many chains fewer and more. At equal
+/// weights that is a difference of two, and a small change of a weight moves nothing back.
+const MARGIN: f64 = 0.75;
+
+/// The same for a move that puts two members into one domain while it lasts.
+const CROWDING_MARGIN: f64 = 2.0;
+
+/// Pairs of a chain and a node that one plan examines. The leader answers no heartbeat meanwhile.
+const EXAMINED_MAX: usize = 100_000;
+
+#[derive(Clone, Copy)]
+struct Node {
+    id: StorageId,
+    place: Place,
+    weight: f64,
+    is_alive: bool,
+    /// Other nodes should take its place in every chain.
+    goes: bool,
+    is_willing: bool,
+    /// Chains that it receives or gives away at present.
+    moving: usize,
+}
+
+/// A chain whose members are positions in `Planner::nodes`.
+struct Chain<'a> {
+    info: &'a ChainInfo,
+    members: Vec<usize>,
+    table: usize,
+    is_planned: bool,
+}
+
 struct Planner<'a> {
-    routing: &'a RoutingTable,
-    /// Nodes that have been away so long that others must take their place.
-    away: &'a BTreeSet<StorageId>,
-    full: &'a BTreeSet<StorageId>,
-    /// Number of chains of each node, once all moves in progress are complete.
-    load: BTreeMap<StorageId, usize>,
-    arriving: BTreeMap<StorageId, usize>,
+    domains: Domains,
+    nodes: Vec<Node>,
+    chains: Vec<Chain<'a>>,
+    /// For each table, the chains of each node once all moves in progress are complete.
+    loads: Vec<Vec<u32>>,
+    examined: Cell<usize>,
+    moves: Vec<Move>,
 }
 
 /// The next moves. `away`: nodes that have been missing for a long time; `full`: nodes that should
 /// get no more data.
 #[must_use]
 pub fn plan_moves(routing: &RoutingTable, away: &BTreeSet<StorageId>, full: &BTreeSet<StorageId>) -> Vec<Move> {
-    let mut planner = Planner {
-        routing,
-        away,
-        full,
-        load: routing.nodes.keys().map(|&node| (node, 0)).collect(),
-        arriving: BTreeMap::new(),
+    let mut planner = Planner::new(routing, away, full);
+    let count = planner.chains.len();
+    for chain in 0..count {
+        planner.shorten(chain);
+    }
+    // Chains for which there is no node must not use up every plan, so large plans begin elsewhere.
+    let start = if count * planner.nodes.len() > EXAMINED_MAX {
+        (routing.version.0 as usize).wrapping_mul(7_919) % count
+    } else {
+        0
     };
-    for chain in routing.chains.values() {
-        for member in &chain.members {
-            *planner.load.entry(member.node).or_default() += 1;
-            if member.state != MemberState::Serving && planner.is_alive(member.node) {
-                *planner.arriving.entry(member.node).or_default() += 1;
-            }
+    for chain in (start..count).chain(0..start) {
+        planner.refill(chain);
+    }
+    for chain in (start..count).chain(0..start) {
+        planner.widen(chain);
+    }
+    // New data goes to the last table.
+    for table in (0..planner.loads.len()).rev() {
+        planner.balance(table, MARGIN);
+        if !planner.is_moving(table) {
+            planner.balance(table, CROWDING_MARGIN);
         }
     }
-    let mut moves = Vec::new();
-    for chain in routing.chains.values() {
-        if let Some(node) = planner.leaver(chain) {
-            if let Some(load) = planner.load.get_mut(&node) {
-                *load = load.saturating_sub(1);
-            }
-            if may_leave(&chain.members, node, &chain.complete().collect()) {
-                let (chain, epoch) = (chain.id, chain.epoch);
-                moves.push(Move::Leave { chain, epoch, node });
-            }
-        }
-    }
-    for chain in routing.chains.values() {
-        let kept = chain.members.iter().filter(|member| !planner.goes(member.node)).count();
-        let short = kept < REPLICATION_TARGET && chain.members.len() < MAX_MEMBERS && chain.head().is_some();
-        if short && let Some(node) = planner.candidate(chain) {
-            moves.push(planner.join(chain, node));
-        }
-    }
-    while let Some((chain, from, to)) = planner.imbalance(&moves) {
-        moves.push(planner.join(chain, to));
-        *planner.load.entry(from).or_default() -= 1;
-        // A node gives away no more chains at a time than it would receive.
-        *planner.arriving.entry(from).or_default() += 1;
-    }
-    moves
+    planner.moves
 }
 
 impl<'a> Planner<'a> {
-    fn is_alive(&self, node: StorageId) -> bool {
-        self.routing.nodes.get(&node).is_some_and(|info| info.alive)
-    }
-
-    /// Whether other nodes should take this node's place in every chain.
-    fn goes(&self, node: StorageId) -> bool {
-        match self.routing.nodes.get(&node).map(|info| info.duty) {
-            None | Some(Duty::Draining) => true,
-            Some(Duty::Maintenance) => false,
-            Some(Duty::Active) => self.away.contains(&node),
-        }
-    }
-
-    fn may_take(&self, node: StorageId) -> bool {
-        let active = self
-            .routing
-            .nodes
-            .get(&node)
-            .is_some_and(|info| info.alive && info.duty == Duty::Active);
-        active && !self.full.contains(&node) && self.arriving.get(&node).copied().unwrap_or(0) < MAX_ARRIVING
-    }
-
-    /// The next member that should leave, now or as soon as enough others serve.
-    fn leaver(&self, chain: &ChainInfo) -> Option<StorageId> {
-        let mut going = chain.members.iter().rev().filter(|member| self.goes(member.node));
-        if let Some(member) = going.next() {
-            return Some(member.node);
-        }
-        // If too many members serve, choose the one with the most chains. Among equals choose the
-        // tail, whose removal costs the chain least.
-        if chain.serving().count() <= REPLICATION_TARGET {
-            return None;
-        }
-        chain
-            .serving()
-            .max_by_key(|node| self.load.get(node).copied().unwrap_or(0))
-    }
-
-    fn candidate(&self, chain: &ChainInfo) -> Option<StorageId> {
-        let others = self.routing.nodes.keys().copied();
-        others
-            .filter(|&node| chain.state_of(node).is_none() && self.may_take(node))
-            .min_by_key(|node| (self.load.get(node).copied().unwrap_or(0), *node))
-    }
-
-    fn join(&mut self, chain: &ChainInfo, node: StorageId) -> Move {
-        *self.load.entry(node).or_default() += 1;
-        *self.arriving.entry(node).or_default() += 1;
-        Move::Join {
-            chain: chain.id,
-            epoch: chain.epoch,
-            node,
-        }
-    }
-
-    /// A chain that should move from a node with many chains to one with few. The difference must
-    /// be at least two, or nothing is gained. Only chains without other changes qualify.
-    fn imbalance(&self, moves: &[Move]) -> Option<(&'a ChainInfo, StorageId, StorageId)> {
-        let load = |node: StorageId| self.load.get(&node).copied().unwrap_or(0);
-        let to = self
-            .routing
-            .nodes
-            .keys()
-            .copied()
-            .filter(|&node| self.may_take(node))
-            .min_by_key(|&node| (load(node), node))?;
-        let mut from: Vec<StorageId> = self
-            .load
-            .keys()
-            .copied()
-            .filter(|&node| load(node) >= load(to) + 2 && self.arriving.get(&node).copied().unwrap_or(0) < MAX_ARRIVING)
+    fn new(routing: &'a RoutingTable, away: &BTreeSet<StorageId>, full: &BTreeSet<StorageId>) -> Self {
+        let (domains, weights) = (Domains::of(routing), weights(routing));
+        let willing: BTreeSet<_> = willing(routing).filter(|node| !full.contains(node)).collect();
+        let node = |id: StorageId| {
+            let info = routing.nodes.get(&id);
+            Node {
+                id,
+                place: domains.place(id),
+                weight: weights.get(&id).copied().unwrap_or(1.0),
+                is_alive: info.is_some_and(|info| info.alive),
+                goes: match info.map(|info| info.duty) {
+                    None | Some(Duty::Draining) => true,
+                    Some(Duty::Maintenance) => false,
+                    Some(Duty::Active) => away.contains(&id),
+                },
+                is_willing: willing.contains(&id),
+                moving: 0,
+            }
+        };
+        let mut nodes: Vec<Node> = routing.nodes.keys().copied().map(node).collect();
+        let mut positions: BTreeMap<StorageId, usize> = routing.nodes.keys().copied().zip(0..).collect();
+        let firsts: Vec<_> = routing
+            .tables
+            .values()
+            .filter_map(|table| table.chains.first())
             .collect();
-        from.sort_by_key(|&node| (std::cmp::Reverse(load(node)), node));
-        from.into_iter().find_map(|from| {
-            let calm = |chain: &&ChainInfo| {
-                chain.members.len() == REPLICATION_TARGET
-                    && chain.serving().count() == REPLICATION_TARGET
-                    && chain.state_of(from).is_some()
-                    && chain.state_of(to).is_none()
-                    && chain.members.iter().all(|member| !self.goes(member.node))
-                    && moves.iter().all(|planned| planned.chain() != chain.id)
-            };
-            let chain = self.routing.chains.values().find(calm)?;
-            Some((chain, from, to))
+        let mut chains = Vec::with_capacity(routing.chains.len());
+        for info in routing.chains.values() {
+            let mut members = Vec::with_capacity(info.members.len());
+            for member in &info.members {
+                let at = *positions.entry(member.node).or_insert_with(|| {
+                    nodes.push(node(member.node));
+                    nodes.len() - 1
+                });
+                nodes[at].moving += usize::from(member.state != MemberState::Serving && nodes[at].is_alive);
+                members.push(at);
+            }
+            let table = firsts.partition_point(|first| **first <= info.id);
+            chains.push(Chain {
+                info,
+                members,
+                table,
+                is_planned: false,
+            });
+        }
+        let mut loads = vec![vec![0; nodes.len()]; firsts.len() + 1];
+        for chain in &chains {
+            for &member in &chain.members {
+                loads[chain.table][member] += 1;
+            }
+        }
+        Self {
+            domains,
+            nodes,
+            chains,
+            loads,
+            examined: Cell::new(0),
+            moves: Vec::new(),
+        }
+    }
+
+    /// How much of a table a node would have for its weight, with `more` chains.
+    fn load(&self, table: usize, node: usize, more: f64) -> f64 {
+        (f64::from(self.loads[table][node]) + more) / self.nodes[node].weight
+    }
+
+    fn spread_of(&self, members: impl Iterator<Item = usize> + Clone) -> Spread {
+        spread(members.map(|member| self.nodes[member].place))
+    }
+
+    fn crowds(&self, chain: &Chain<'_>, node: usize) -> bool {
+        let mut places = [Place::default(); MAX_MEMBERS];
+        for (place, &member) in places.iter_mut().zip(&chain.members) {
+            *place = self.nodes[member].place;
+        }
+        self.domains
+            .crowds(&places[..chain.members.len().min(MAX_MEMBERS)], self.nodes[node].place)
+    }
+
+    fn may_examine(&self) -> bool {
+        self.examined.set(self.examined.get() + 1);
+        self.examined.get() <= EXAMINED_MAX
+    }
+
+    fn may_take(&self, node: usize) -> bool {
+        self.nodes[node].is_willing && self.nodes[node].moving < MAX_ARRIVING
+    }
+
+    /// Whether nothing else happens to the chain.
+    fn is_calm(&self, chain: &Chain<'_>) -> bool {
+        !chain.is_planned
+            && chain.members.len() == REPLICATION_TARGET
+            && chain.info.serving().count() == REPLICATION_TARGET
+            && chain.members.iter().all(|&member| !self.nodes[member].goes)
+    }
+
+    fn is_moving(&self, table: usize) -> bool {
+        let mut chains = self.chains.iter().filter(|chain| chain.table == table);
+        chains.any(|chain| chain.is_planned || chain.members.len() > REPLICATION_TARGET)
+    }
+
+    /// The member that the chain can spare best: it stays spread, and the node has the most chains
+    /// for its weight. Among equals that is the tail, whose removal costs the chain least.
+    fn spare(&self, table: usize, members: &[usize], among: impl Iterator<Item = usize>) -> Option<usize> {
+        among.max_by_key(|&leaver| {
+            let others = members.iter().copied().filter(move |&member| member != leaver);
+            (self.spread_of(others), self.load(table, leaver, -0.5).to_bits())
         })
     }
-}
 
-/// Plans the rotation of a resting chain whose head is also the head of more chains than another
-/// member, if one or two rotations would even that out. No other change may be in progress. This is
-/// needed because a node that was away comes back as a tail: after all nodes have been restarted
-/// one by one, all chains would have the same head.
-#[must_use]
-pub fn plan_rotation(routing: &RoutingTable) -> Option<Move> {
-    let ready = |info: &NodeInfo| info.alive && info.duty == Duty::Active;
-    if !routing.nodes.values().all(ready) {
-        return None;
-    }
-    let mut heads: BTreeMap<StorageId, usize> = BTreeMap::new();
-    for chain in routing.chains.values() {
-        if chain.members.iter().any(|member| member.state != MemberState::Serving) {
-            return None;
+    /// Lets a member leave, now or as soon as enough others serve.
+    fn shorten(&mut self, at: usize) {
+        let Chain {
+            info,
+            ref members,
+            table,
+            ..
+        } = self.chains[at];
+        let going = members.iter().copied().rfind(|&member| self.nodes[member].goes);
+        // Serving members come first.
+        let serving = &members[..info.serving().count()];
+        let is_due = going.is_some() || serving.len() > REPLICATION_TARGET;
+        let leaver = match going {
+            None if is_due => self.spare(table, serving, serving.iter().copied()),
+            None if members.len() > REPLICATION_TARGET => self.spare(table, members, members.iter().copied()),
+            going => going,
+        };
+        let Some(leaver) = leaver else { return };
+        self.loads[table][leaver] -= 1;
+        self.nodes[leaver].moving += usize::from(!is_due);
+        let (chain, epoch, node) = (info.id, info.epoch, self.nodes[leaver].id);
+        if is_due && may_leave(&info.members, node, &info.complete().collect()) {
+            self.chains[at].is_planned = true;
+            self.moves.push(Move::Leave { chain, epoch, node });
         }
-        *heads.entry(chain.head()?).or_default() += 1;
     }
-    let count = |node: StorageId| heads.get(&node).copied().unwrap_or(0);
-    let resting = || routing.chains.values().filter(|chain| chain.rest.is_resting());
-    let next_has_fewer = |chain: &&ChainInfo| {
-        let mut serving = chain.serving();
-        matches!((serving.next(), serving.next()), (Some(head), Some(next)) if count(head) >= count(next) + 2)
-    };
-    let another_has_fewer = |chain: &&ChainInfo| {
-        let head = chain.head().map_or(0, count);
-        chain.serving().any(|member| head >= count(member) + 2)
-    };
-    let chain = resting()
-        .find(next_has_fewer)
-        .or_else(|| resting().find(another_has_fewer))?;
-    Some(Move::Rotate {
-        chain: chain.id,
-        epoch: chain.epoch,
-    })
+
+    /// The node with the fewest chains among those that spread `kept` best. If those are busy, the
+    /// chain waits for them.
+    fn candidate(&self, chain: &Chain<'_>, kept: &[usize], is_enough: impl Fn(Spread) -> bool) -> Option<usize> {
+        let others = (0..self.nodes.len()).filter(|node| self.nodes[*node].is_willing && !chain.members.contains(node));
+        let ranked = others.take_while(|_| self.may_examine()).map(|node| {
+            let fit = (
+                self.spread_of(kept.iter().copied().chain([node])),
+                !self.crowds(chain, node),
+            );
+            let load = self.load(chain.table, node, 0.5).to_bits();
+            (fit, self.may_take(node), Reverse((load, node)))
+        });
+        let ((spread, _), may_take, Reverse((_, node))) = ranked.max()?;
+        (may_take && is_enough(spread) && self.may_examine()).then_some(node)
+    }
+
+    /// Replaces a member that goes. The chain stays as spread as it is, unless domains have gone.
+    fn refill(&mut self, at: usize) {
+        let chain = &self.chains[at];
+        let kept = chain.members.iter().copied().filter(|&member| !self.nodes[member].goes);
+        let missing = REPLICATION_TARGET.saturating_sub(kept.clone().count());
+        if missing == 0 || chain.members.len() >= MAX_MEMBERS || chain.info.head().is_none() {
+            return;
+        }
+        let least = self
+            .spread_of(chain.members.iter().copied())
+            .at_most(self.domains.possible());
+        let is_enough = |found: Spread| Spread(found.0.map(|count| count + missing - 1)).reaches(least);
+        if let Some(node) = self.candidate(chain, &kept.collect::<Vec<_>>(), is_enough) {
+            self.join(at, node);
+        }
+    }
+
+    /// Adds a member from a domain that the chain lacks.
+    fn widen(&mut self, at: usize) {
+        let chain = &self.chains[at];
+        let present = self.spread_of(chain.members.iter().copied());
+        if !present.reaches(self.domains.possible())
+            && self.is_calm(chain)
+            && let Some(node) = self.candidate(chain, &chain.members, |found| found > present)
+        {
+            self.join(at, node);
+        }
+    }
+
+    fn join(&mut self, at: usize, node: usize) {
+        let chain = &mut self.chains[at];
+        chain.is_planned = true;
+        self.loads[chain.table][node] += 1;
+        self.nodes[node].moving += 1;
+        self.moves.push(Move::Join {
+            chain: chain.info.id,
+            epoch: chain.info.epoch,
+            node: self.nodes[node].id,
+        });
+    }
+
+    /// Moves chains from the nodes with the most for their weight to those with the fewest.
+    fn balance(&mut self, table: usize, margin: f64) {
+        let mut chains_of = vec![Vec::new(); self.nodes.len()];
+        for (at, chain) in self.chains.iter().enumerate() {
+            if chain.table == table && self.is_calm(chain) {
+                chain.members.iter().for_each(|&member| chains_of[member].push(at));
+            }
+        }
+        let as_taker = |this: &Self, node: usize| (this.load(table, node, margin).to_bits(), node);
+        let as_giver = |this: &Self, node: usize| (this.load(table, node, -margin).max(0.0).to_bits(), Reverse(node));
+        let all = 0..self.nodes.len();
+        let takers = all.clone().filter(|&node| self.may_take(node));
+        let mut takers: BTreeSet<_> = takers.map(|node| as_taker(self, node)).collect();
+        let mut givers: BTreeSet<_> = all.map(|node| as_giver(self, node)).collect();
+        let confining = self.domains.confining().map(|kind| kind as usize);
+        while let Some((load, Reverse(from))) = givers.pop_last() {
+            // A node gives away no more chains at a time than it would receive.
+            if self.nodes[from].moving >= MAX_ARRIVING {
+                continue;
+            }
+            let is_near =
+                |to: &usize| confining.is_none_or(|kind| self.nodes[*to].place[kind] == self.nodes[from].place[kind]);
+            let lighter = takers.iter().take_while(|(other, _)| *other < load).map(|&(_, to)| to);
+            let pairs = lighter
+                .filter(is_near)
+                .flat_map(|to| chains_of[from].iter().map(move |&at| (at, to)));
+            let found = pairs
+                .take_while(|_| self.may_examine())
+                .find(|&(at, to)| self.may_hand_over(&self.chains[at], (from, to), margin));
+            let Some((at, to)) = found else { continue };
+            takers.remove(&as_taker(self, to));
+            takers.remove(&as_taker(self, from));
+            self.join(at, to);
+            self.loads[table][from] -= 1;
+            self.nodes[from].moving += 1;
+            takers.extend(self.may_take(to).then(|| as_taker(self, to)));
+            givers.insert(as_giver(self, from));
+        }
+    }
+
+    fn may_hand_over(&self, chain: &Chain<'_>, (from, to): (usize, usize), margin: f64) -> bool {
+        let members = chain.members.iter().copied();
+        let after = members.clone().map(|member| if member == from { to } else { member });
+        !chain.is_planned
+            && !chain.members.contains(&to)
+            && self.spread_of(after).reaches(self.spread_of(members))
+            && (margin >= CROWDING_MARGIN || !self.crowds(chain, to))
+    }
 }
 
 impl Move {

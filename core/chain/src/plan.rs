@@ -1,5 +1,5 @@
-//! Plans the chains of a new table. Each node is in many chains, so that when it dies, its load is
-//! spread over all other nodes.
+//! Plans the chains of the first table. Each node is in many chains, so that when it dies, its load
+//! is spread over all other nodes.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use dfs_common::StorageId;
 /// node's load as head goes to two successors.
 const MIN_ROUNDS: usize = 2;
 
-/// Most rounds. Bounds the size of the routing table, which is always sent as a whole.
+/// Most rounds. Logs are replayed with this function, so its result must never change.
 const MAX_ROUNDS: usize = 8;
 
 /// The members of each chain of a new table, head first. Empty when there are fewer nodes than
@@ -100,10 +100,10 @@ impl Offsets {
 
 /// SplitMix64 (Steele, Lea, Flood 2014). We have our own generator because a library's may change
 /// between versions, and the planned chains with it.
-struct SplitMix(u64);
+pub(super) struct SplitMix(pub(super) u64);
 
 impl SplitMix {
-    fn next(&mut self) -> u64 {
+    pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

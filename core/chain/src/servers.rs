@@ -41,6 +41,7 @@ pub fn move_meta(routing: &mut RoutingTable, server: MetaId, place: MetaPlace) -
         return Ok(false);
     }
     routing.moved.insert(server, place);
+    routing.locations.remove(&server.into());
     routing.version = routing.version.next();
     Ok(true)
 }

@@ -431,6 +431,60 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
              audit search` shows what fills the trail.",
         ],
     ),
+    entry(
+        HealthCode::ChainsNotSpread,
+        Health::Degraded,
+        "Chains have two members in one machine, rack or site",
+        [
+            "Machines or racks were added or named, the cluster was upgraded, or the nodes of the other domains \
+             are down or full.",
+            "The loss of that domain can stop these chains, and lose writes that were acknowledged at QUORUM.",
+            "Wait: they move by themselves (`dfs resync status`). If none does, start the nodes of the other \
+             domains, or give them room.",
+        ],
+    ),
+    entry(
+        HealthCode::FewMachines,
+        Health::Ok,
+        "Fewer than three machines have storage nodes",
+        [
+            "The cluster is new, or machines were drained.",
+            "Chains are spread as far as possible, and still have two members on one machine.",
+            "Add machines (`dfs machine add`).",
+        ],
+    ),
+    entry(
+        HealthCode::MachineDown,
+        Health::Degraded,
+        "No server of a machine answers",
+        [
+            "It has lost power or its network, or it is restarting.",
+            "Those of its servers. Its chains move after ten minutes if another machine can take them without \
+             getting two copies.",
+            "Start it. If it is lost, run `dfs machine replace NAME`, and the join that it prints on a new machine.",
+        ],
+    ),
+    entry(
+        HealthCode::MachineNameShared,
+        Health::Ok,
+        "Several machines have one host name",
+        [
+            "They were made from one image, or were never named.",
+            "None while their addresses stay. They count as `NAME@ADDRESS`.",
+            "Give each its own host name, or set `machine` under `[node]`, and restart its servers.",
+        ],
+    ),
+    entry(
+        HealthCode::LinkSlow,
+        Health::Degraded,
+        "A round trip is longer than dfs supports",
+        [
+            "Two servers are more than 250 ms apart, or a mount is more than 500 ms from a server.",
+            "Elections and failovers may not end, and a mount loses its caches. From about 600 ms on, nothing \
+             connects, and the other side counts as down.",
+            "Repair the link, or move the server or the mount.",
+        ],
+    ),
 ];
 
 /// docs/HEALTH.md

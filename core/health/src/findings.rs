@@ -7,7 +7,7 @@ use dfs_common::units::{is_full, readable_size};
 use dfs_common::wire::health::{AsideCause, StandsAside};
 
 use dfs_common::wire::meta::{ClusterStatus, DiskRoom, MetaStatus, Panicked, ShortTrail, StorageStatus, WrongClock};
-use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MemberState, MetaId, NodeName, StorageId};
+use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MemberState, MetaId, NodeInfo, NodeName, StorageId};
 
 use super::finding::Finding;
 
@@ -22,11 +22,11 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.metadata_server(id, server);
     }
     for (&id, node) in &status.storage {
-        let duty = status.routing.nodes.get(&id).map(|info| info.duty);
-        found.presence(id, node, duty);
+        found.presence(id, node, status.routing.nodes.get(&id));
         found.disk(id, node);
     }
     found.locked_out(status);
+    found.machines(status);
     found.key_service(status);
     found.certificates(status);
     found.environment(status);
@@ -44,7 +44,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
             HealthCode::NoChains,
             "",
             "no chains yet: too few storage nodes have joined",
-            "start storage nodes until three have joined: dfs storage --config nodes/storage-N/node.toml",
+            "start storage nodes until three have joined: dfs join, or dfs storage --config nodes/storage-N/node.toml",
         );
     }
     for chain in status.routing.chains.values() {
@@ -134,7 +134,7 @@ impl Findings {
                 HealthCode::MetaDown,
                 &name,
                 format!("{name} ({}) does not answer", server.address),
-                format!("start it, or read its log: dfs meta --config nodes/{name}/node.toml"),
+                format!("start it, or read its log: dfs machine start, or dfs meta --config nodes/{name}/node.toml"),
             );
         }
         if let Some(room) = server.room {
@@ -164,7 +164,7 @@ impl Findings {
     }
 
     /// Whether a storage node takes part in the cluster.
-    fn presence(&mut self, id: StorageId, node: &StorageStatus, duty: Option<Duty>) {
+    fn presence(&mut self, id: StorageId, node: &StorageStatus, info: Option<&NodeInfo>) {
         let name = &NodeName::from(id).to_string();
         if !node.replaced.is_empty() {
             self.add(
@@ -198,19 +198,26 @@ impl Findings {
                 ),
             };
             self.add(code, name, format!("{name} stands aside: {reason}"), remedy);
-        } else if !node.alive && duty == Some(Duty::Maintenance) {
+        } else if !node.alive && info.is_some_and(|info| info.duty == Duty::Maintenance) {
             self.add(
                 HealthCode::NodeMaintenance,
                 name,
                 format!("{name} ({}) is away for maintenance", node.address),
                 format!("start it, then: dfs node maintenance {name} --end"),
             );
+        } else if !node.alive && info.is_some_and(|info| info.is_retiring) {
+            self.add(
+                HealthCode::NodeDown,
+                name,
+                format!("{name} ({}) does not answer, and is being replaced", node.address),
+                "wait: dfs resync status. If nothing moves, three other machines need disks with room: dfs machine add",
+            );
         } else if !node.alive {
             self.add(
                 HealthCode::NodeDown,
                 name,
                 format!("{name} ({}) does not answer", node.address),
-                format!("start it, or read its log: dfs storage --config nodes/{name}/node.toml"),
+                format!("start it, or read its log: dfs machine start, or dfs storage --config nodes/{name}/node.toml"),
             );
         }
     }

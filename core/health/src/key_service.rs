@@ -23,7 +23,7 @@ impl Findings {
                     HealthCode::KeyServerDown,
                     &name.to_string(),
                     format!("{name} is down"),
-                    format!("start it: dfs keys --config nodes/{name}/node.toml"),
+                    format!("start it: dfs machine start, or dfs keys --config nodes/{name}/node.toml"),
                 ),
             }
         }

@@ -12,6 +12,7 @@ mod explain;
 mod finding;
 mod findings;
 mod key_service;
+mod machines;
 mod severity;
 #[cfg(test)]
 mod tests;
@@ -21,4 +22,5 @@ pub use carried::{silent_servers, unconfirmed};
 pub use explain::{Explanation, document, explain, wrap};
 pub use finding::{Finding, PROBLEMS_MAX, problems};
 pub use findings::{chain_list, findings, way_back};
+pub use machines::{Machine, machines};
 pub use severity::Health;

@@ -75,6 +75,7 @@ fn healthy() -> ClusterStatus {
         locked_out: [].into(),
         unconfirmed: Vec::new(),
         short_trail: None,
+        slow_links: Vec::new(),
     }
 }
 
@@ -116,6 +117,8 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
                 store: StoreId::default(),
                 alive: false,
                 duty: Duty::Maintenance,
+                is_retiring: false,
+                weight: 0,
             };
             status.routing.nodes.insert(StorageId(2), info);
         }
@@ -170,12 +173,52 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
                 .insert(StorageId(2).into(), "its certificate has expired".into());
         }
         HealthCode::NotReported => status.unheard.push(StorageId(2).into()),
+        HealthCode::ChainsNotSpread => locate(status, &["a", "a", "b", "c"]),
+        HealthCode::FewMachines => locate(status, &["a", "a", "b"]),
+        HealthCode::MachineNameShared => locate(status, &["a@10.0.0.1", "a@10.0.0.2", "b"]),
+        HealthCode::MachineDown => {
+            locate(status, &["a", "a", "a"]);
+            status.storage.values_mut().for_each(|node| node.alive = false);
+        }
+        HealthCode::LinkSlow => {
+            let link = dfs_common::timing::Link {
+                peer: MetaId(1).into(),
+                round_trip_ms: 400,
+            };
+            status.slow_links = vec![(StorageId(2).into(), link)];
+        }
         HealthCode::AuditShort => {
             status.short_trail = Some(ShortTrail {
                 seconds: 7_200,
                 wanted_days: 30,
             });
         }
+    }
+}
+
+/// Puts the storage nodes on these machines.
+fn locate(status: &mut ClusterStatus, machines: &[&str]) {
+    for (node, machine) in (1..).map(StorageId).zip(machines) {
+        let location = dfs_common::Location {
+            machine: (*machine).to_owned(),
+            ..Default::default()
+        };
+        let up = dfs_chain::ClusterEvent::NodeUp {
+            node,
+            incarnation: dfs_common::Incarnation(1),
+            store: dfs_common::StoreId::default(),
+            address: "127.0.0.1:1".parse().unwrap(),
+        };
+        dfs_chain::apply(
+            &mut status.routing,
+            &[
+                dfs_chain::ClusterEvent::Located {
+                    server: node.into(),
+                    location,
+                },
+                up,
+            ],
+        );
     }
 }
 
@@ -213,7 +256,9 @@ fn every_code_is_raised_and_cleared_and_has_a_remedy() {
     for &code in HealthCode::ALL {
         let mut status = healthy();
         break_it(&mut status, code);
-        let found = findings(&status);
+        let mut found = findings(&status);
+        // Each of its servers is down too.
+        found.retain(|it| code != HealthCode::MachineDown || it.code != HealthCode::NodeDown);
         let [finding] = &found[..] else {
             panic!("{code}: {found:?}");
         };

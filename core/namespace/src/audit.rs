@@ -316,6 +316,7 @@ fn of_keys(event: &KeyEvent) -> (&'static str, Option<InodeId>, String) {
         KeyEvent::Member(MemberEvent::Invite(name)) => ("invite", None, name.to_string()),
         KeyEvent::Member(MemberEvent::Join(how)) => ("join", None, how.clone()),
         KeyEvent::Member(MemberEvent::LogIn(how)) => ("log-in", None, how.clone()),
+        KeyEvent::Member(MemberEvent::InviteMachines(what)) => ("invite-machines", None, what.clone()),
         KeyEvent::Member(MemberEvent::SetLogin(what)) => ("set-log-in", None, what.clone()),
     }
 }

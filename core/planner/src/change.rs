@@ -72,8 +72,14 @@ impl Machines {
     fn of(status: &ClusterStatus) -> Self {
         let storage = status.storage.iter();
         Self {
-            meta: status.meta.values().map(|server| machine_of(server.address)).collect(),
-            storage: storage.map(|(&id, node)| (id, machine_of(node.address))).collect(),
+            meta: status
+                .meta
+                .iter()
+                .map(|(&id, server)| machine_of(status, (id.into(), server.address)))
+                .collect(),
+            storage: storage
+                .map(|(&id, node)| (id, machine_of(status, (id.into(), node.address))))
+                .collect(),
         }
     }
 

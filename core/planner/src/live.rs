@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use dfs_common::Location;
 use dfs_common::level::majority;
 use dfs_common::units::is_full;
 use dfs_common::wire::meta::{ClusterStatus, MetaStatus, StorageStatus};
@@ -35,10 +36,23 @@ pub struct LiveNode {
     pub signs: Vec<String>,
 }
 
-/// Nodes at one IP address fail together.
+/// The machine that a server has reported, or else its IP address.
 #[must_use]
-pub fn machine_of(address: SocketAddr) -> String {
-    address.ip().to_string()
+pub fn machine_of(status: &ClusterStatus, (name, address): (NodeName, SocketAddr)) -> String {
+    let location = status.routing.locations.get(&name);
+    location.map_or_else(|| address.ip().to_string(), |it| it.machine.clone())
+}
+
+/// The largest domain in which a server fails together with others, unless all are in it.
+fn domain_of(status: &ClusterStatus, server: (NodeName, SocketAddr)) -> String {
+    let locations = &status.routing.locations;
+    let of_kind = |kind: fn(&Location) -> &Option<String>| {
+        let own = kind(locations.get(&server.0)?);
+        own.clone()
+            .filter(|_| locations.values().any(|other| kind(other) != own))
+    };
+    let larger = of_kind(|it| &it.site).or_else(|| of_kind(|it| &it.rack));
+    larger.unwrap_or_else(|| machine_of(status, server))
 }
 
 /// The metadata servers, the storage nodes, then the key servers.
@@ -89,7 +103,7 @@ fn key_server(status: &ClusterStatus, id: MetaId) -> (Known, bool) {
     )
 }
 
-/// The cluster's nodes and what they do together. Machines are its racks.
+/// The cluster's nodes and what they do together. Its racks are the sites, racks or machines.
 #[must_use]
 pub fn system(status: &ClusterStatus) -> System {
     let index: BTreeMap<NodeName, usize> = names(status).map(|(name, _)| name).zip(0..).collect();
@@ -112,7 +126,7 @@ pub fn system(status: &ClusterStatus) -> System {
             majority(status.key_addresses.len()),
         ));
     }
-    let places = names(status).map(|(name, address)| (name.to_string(), Some(machine_of(address))));
+    let places = names(status).map(|(name, address)| (name.to_string(), Some(domain_of(status, (name, address)))));
     System::new(places, groups)
 }
 

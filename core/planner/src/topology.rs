@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 
-use dfs_chain::{ClusterEvent, apply};
+use dfs_chain::{ClusterEvent, apply, plan_table};
 use dfs_common::level::{REPLICATION_TARGET, majority};
-use dfs_common::{Incarnation, RoutingTable, StorageId, StoreId};
+use dfs_common::{Incarnation, Location, RoutingTable, StorageId, StoreId};
 use serde::{Deserialize, Serialize};
 
 use crate::class::FailureClass;
@@ -157,7 +157,7 @@ impl TryFrom<Draft> for Topology {
         let mut groups = Vec::new();
         for (&name, on) in &offered {
             let wanted = services.get(name).and_then(|service| service.nodes_needed);
-            groups.extend(groups_of(name, on, wanted)?);
+            groups.extend(groups_of(name, (on, &nodes), wanted)?);
         }
         let places = nodes.iter().map(|node| (node.name.clone(), node.rack.clone()));
         let mut system = System::new(places, groups);
@@ -246,7 +246,11 @@ fn circle(services: &BTreeMap<String, Service>) -> Option<Vec<String>> {
 }
 
 /// What the nodes with this service do together.
-fn groups_of(name: &str, on: &BTreeSet<NodeIndex>, wanted: Option<NonZeroUsize>) -> Result<Vec<Group>, WrongTopology> {
+fn groups_of(
+    name: &str,
+    (on, nodes): (&BTreeSet<NodeIndex>, &[Node]),
+    wanted: Option<NonZeroUsize>,
+) -> Result<Vec<Group>, WrongTopology> {
     let is_own = [META, STORAGE].contains(&name);
     if is_own && wanted.is_some() {
         return Err(WrongTopology::Fixed(name.to_owned()));
@@ -267,14 +271,14 @@ fn groups_of(name: &str, on: &BTreeSet<NodeIndex>, wanted: Option<NonZeroUsize>)
         });
     }
     Ok(match name {
-        STORAGE => chains(on),
+        STORAGE => chains(on, nodes),
         META => vec![Group::count(Part::Metadata, on.clone(), needed)],
         _ => vec![Group::count(Part::Service(name.to_owned()), on.clone(), needed)],
     })
 }
 
 /// The chains that a new cluster would have on these nodes.
-fn chains(on: &BTreeSet<NodeIndex>) -> Vec<Group> {
+fn chains(on: &BTreeSet<NodeIndex>, nodes: &[Node]) -> Vec<Group> {
     let ids: BTreeMap<StorageId, NodeIndex> = (1..).map(StorageId).zip(on.iter().copied()).collect();
     let joined = ids.keys().map(|&node| ClusterEvent::NodeUp {
         node,
@@ -284,6 +288,24 @@ fn chains(on: &BTreeSet<NodeIndex>) -> Vec<Group> {
     });
     let mut routing = RoutingTable::default();
     apply(&mut routing, &joined.collect::<Vec<_>>());
+    if on.iter().any(|&index| nodes[index].rack.is_some()) {
+        let located = ids.iter().map(|(&node, &index)| {
+            let (machine, rack) = (nodes[index].name.clone(), nodes[index].rack.clone());
+            let location = Location {
+                machine,
+                rack,
+                ..Location::default()
+            };
+            ClusterEvent::Located {
+                server: node.into(),
+                location,
+            }
+        });
+        apply(&mut routing, &located.collect::<Vec<_>>());
+        let (after, chains) = (routing.default_table, plan_table(&routing, routing.chains.len()));
+        routing.chains.clear();
+        apply(&mut routing, &[ClusterEvent::NewTable { after, chains }]);
+    }
     let chains = routing.chains.values().map(|chain| {
         let members = chain.members.iter().map(|member| (ids[&member.node], member.node));
         Group::chain(chain, members.collect())

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::servers::{ServeArgs, ServerVerb};
 use super::show::{ClusterArgs, ShowArgs};
 
 #[derive(Debug, Subcommand)]
@@ -34,7 +35,7 @@ pub(crate) enum KeysVerb {
     /// Make new key servers from a backup, and all that `dfs init` made; this needs no cluster
     Restore(RestoreArgs),
     #[command(flatten)]
-    Server(super::ServerVerb),
+    Server(ServerVerb),
     /// Three people, of whom any two can restore the master key when all HSMs are lost
     #[command(subcommand)]
     Custodians(CustodiansVerb),
@@ -149,4 +150,13 @@ pub(crate) struct ShredArgs {
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct KeysArgs {
+    #[command(subcommand)]
+    pub(crate) verb: Option<KeysVerb>,
+    #[command(flatten)]
+    pub(crate) serve: Option<ServeArgs>,
 }

@@ -67,17 +67,6 @@ pub(crate) struct JoinTokenArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct JoinArgs {
-    /// From `dfs node token` or `dfs client token`; - reads it from standard input
-    pub(crate) token: String,
-    /// A new directory, or that of the same member, whose credentials are replaced
-    pub(crate) directory: PathBuf,
-    /// Data directory of a storage node [default: data beside its node.toml]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) data: Option<String>,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct LoginArgs {
     /// The cluster's address, as `dfs cert status` prints it [default: that of the last log-in]
     pub(crate) address: Option<String>,

@@ -1,11 +1,12 @@
 //! Arguments about storage nodes, metadata servers and key servers.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::members::JoinTokenArgs;
 use super::show::{ClusterArgs, ShowArgs};
-use super::{JoinTokenArgs, KeysVerb, ServeArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeVerb {
@@ -110,15 +111,6 @@ pub(crate) struct MetaArgs {
     pub(crate) serve: Option<ServeArgs>,
 }
 
-#[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-pub(crate) struct KeysArgs {
-    #[command(subcommand)]
-    pub(crate) verb: Option<KeysVerb>,
-    #[command(flatten)]
-    pub(crate) serve: Option<ServeArgs>,
-}
-
 #[derive(Debug, Subcommand)]
 pub(crate) enum ServerVerb {
     /// Change the address of a server; running clients and servers learn it
@@ -144,4 +136,23 @@ pub(crate) enum ServerVerb {
         #[arg(long, value_name = "DIR")]
         data: Option<String>,
     },
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ServeArgs {
+    /// The node's configuration, as `dfs init` writes it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+    /// Local address to bind instead of the configured one
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    pub(crate) listen: Option<SocketAddr>,
+    /// Export metrics for Prometheus at this address [default: the configured one, if any]
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    pub(crate) metrics: Option<SocketAddr>,
+    /// Start a new session, so that the servers of a development cluster outlive their caller
+    #[arg(long, hide = true)]
+    pub(crate) own_session: bool,
+    /// Tell the caller when the server runs
+    #[arg(long, hide = true)]
+    pub(crate) say_ready: bool,
 }

@@ -41,12 +41,12 @@ pub(crate) struct WhereArgs {
     pub(crate) show: ShowArgs,
 }
 
-pub(super) fn seconds(text: &str) -> Result<u32, String> {
+pub(crate) fn seconds(text: &str) -> Result<u32, String> {
     read_seconds(text).ok_or_else(|| "not a time such as 30m, 1h30m, 7d or 1w".to_owned())
 }
 
 /// For options that are named after their unit, and so also take a bare number.
-pub(super) fn seconds_in(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + Clone {
+pub(crate) fn seconds_in(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + Clone {
     move |text| {
         let seconds = text
             .trim()

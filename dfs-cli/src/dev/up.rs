@@ -21,10 +21,11 @@ use rustix::process::Signal;
 
 use super::layout::{self, DevCluster, DevNode, MOUNT};
 use super::{known, ports};
+use crate::daemon::{self, Log};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
 use crate::init::{self, Member, Members};
-use crate::mounting::{self, Log};
+use crate::mounting;
 use crate::process::{self, Process};
 use crate::{config, files, output, runtime, status};
 
@@ -188,7 +189,12 @@ fn create(directory: &Path, counts: Counts) -> Outcome<()> {
     let mut addresses = addresses.into_iter();
     let [meta, storage, keys] = counts.map(|count| {
         let numbered = (1..=u64::from(count)).zip(&mut addresses);
-        numbered.map(|(id, address)| Member { id, address }).collect()
+        numbered
+            .map(|(id, address)| Member {
+                id,
+                address: address.into(),
+            })
+            .collect()
     });
     // `cluster.toml` is written last. The next `up` would refuse a directory without it, so remove
     // an incomplete one. The directory was empty or missing before.
@@ -378,7 +384,7 @@ fn start_mount(cluster: &DevCluster, mount_point: &Path) -> Outcome<(Child, Proc
     let log = Log::open(&cluster.log_file(MOUNT))?;
     let child = log.attach(&mut command)?.spawn().context("cannot start the mount")?;
     let (mut child, process) = remember(cluster, MOUNT, child)?;
-    mounting::wait_ready(&mut child, &log).inspect_err(|_| cluster.forget_process(MOUNT))?;
+    daemon::wait_ready(&mut child, &log).inspect_err(|_| cluster.forget_process(MOUNT))?;
     Ok((child, process))
 }
 

@@ -21,10 +21,10 @@ use tempfile::TempDir;
 
 use crate::args::TiedArgs;
 use crate::config::{self, Loaded};
+use crate::daemon::{self, Log};
 use crate::dev::ports;
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
-use crate::mounting::{self, Log};
 use crate::output;
 use crate::process::Process;
 
@@ -175,7 +175,7 @@ impl OldCluster {
         )?;
         self.processes
             .last_mut()
-            .map_or(Ok(()), |(_, child, log)| mounting::wait_ready(child, log))
+            .map_or(Ok(()), |(_, child, log)| daemon::wait_ready(child, log))
     }
 }
 

@@ -128,7 +128,12 @@ async fn write(client: &AdminClient, loaded: &Loaded, file: &Path, arguments: &B
         .await
         .map_err(Failure::plain)?;
     let header = Backup::parse(&bytes).map_err(Failure::plain)?.header;
-    if old.is_some_and(|old| old.has_more_than(&header)) {
+    if old.as_ref().is_some_and(|old| old.lock.root.is_some()) && header.lock.root.is_none() {
+        return Err(Failure::usage(format!(
+            "{} has the root key, and the new backup would not; name it with --root-key, or a new file",
+            file.display()
+        )));
+    } else if old.is_some_and(|old| old.has_more_than(&header)) {
         return Err(Failure::usage(format!(
             "{} has keys that the key servers have lost; keep it, and name a new file",
             file.display()

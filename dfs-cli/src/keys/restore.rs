@@ -4,8 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer};
-use dfs_common::wire::members::Addresses;
+use dfs_common::config::ClusterConfig;
 use dfs_common::{CertificateIssue, MetaId, NodeName, Role};
 use dfs_crypto::{CertificateAuthority, Keyring, Recipient, RootKey, passphrase};
 use dfs_keys::backup::{Backup, Contents};
@@ -54,11 +53,11 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
 
     check_authority(&directory, &contents)?;
     let mut cluster = known.clone().unwrap_or_else(|| cluster_file(&backup, &contents));
-    for member in &moves {
-        let server = cluster.keys.iter_mut().find(|server| server.id == member.id);
-        server
-            .ok_or_else(|| Failure::usage(format!("the cluster has no keys-{}", member.id)))?
-            .address = member.address;
+    for (name, at) in init::named(Role::Keys, &moves) {
+        if !cluster.keys.iter().any(|server| server.id == name.number) {
+            return Err(Failure::usage(format!("the cluster has no {name}")));
+        }
+        cluster.set_address(name, at);
     }
     let root = root.or_else(|| init::root_key(&directory).ok());
     if known.is_some() {
@@ -66,7 +65,7 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
             servers::change_files(
                 &directory.join(CLUSTER_FILE),
                 NodeName::new(Role::Keys, member.id),
-                member.address,
+                &member.address,
             )?;
         }
     }
@@ -74,9 +73,11 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
     let place = (!is_automatic(&file, &contents))
         .then(|| super::backup::place_of(&file))
         .transpose()?;
-    for (id, address) in cluster.key_addresses().filter(|_| !arguments.no_servers) {
-        let name = NodeName::new(Role::Keys, id.0);
-        let member = (name, issue_of(&contents, id), address);
+    for (name, at) in cluster
+        .servers()
+        .filter(|(name, _)| name.role == Role::Keys && !arguments.no_servers)
+    {
+        let member = (name, issue_of(&contents, MetaId(name.number)), &at);
         let data = Some(arguments.data.as_deref().unwrap_or("data"));
         servers::write_successor(&directory, &cluster, member, data, |credentials| {
             if let Some(root) = root.as_ref().filter(|_| contents.has_files_key) {
@@ -213,19 +214,11 @@ fn key_of(backup: &Backup, shares: &[PathBuf]) -> Outcome<Recipient> {
 }
 
 fn cluster_file(backup: &Backup, contents: &Contents) -> ClusterConfig {
-    let servers = |all: &Addresses| {
-        all.iter()
-            .map(|(id, &address)| MetaServer { id: id.0, address })
-            .collect()
-    };
-    ClusterConfig {
-        cluster: backup.header.cluster.to_string(),
-        credentials: "credentials".into(),
-        cipher_library: CipherLibrary::default(),
-        node: None,
-        meta: servers(&contents.meta),
-        keys: servers(&contents.key_servers),
-    }
+    let groups = [(Role::Meta, &contents.meta), (Role::Keys, &contents.key_servers)];
+    let servers = groups
+        .into_iter()
+        .flat_map(|(role, all)| all.iter().map(move |(id, &at)| (NodeName::new(role, id.0), at.into())));
+    ClusterConfig::new(backup.header.cluster, servers)
 }
 
 /// The server may have been replaced any number of times since the backup. The clock's count of

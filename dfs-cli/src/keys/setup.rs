@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use anyhow::Context;
-use dfs_common::config::{ClusterConfig, MetaServer};
+use dfs_common::Role;
+use dfs_common::config::ClusterConfig;
 use dfs_crypto::Keyring;
 
 use crate::failure::{Code, Failure, Outcome};
@@ -17,20 +18,12 @@ pub(super) fn run(directory: &Path, servers: &[String], data: Option<&str>) -> O
     if !cluster.keys.is_empty() {
         return Err(Failure::new(format!("{} names key servers already", path.display())));
     }
-    let keys: Vec<MetaServer> = members.iter().map(MetaServer::from).collect();
-    let mut addresses = std::collections::BTreeSet::new();
-    if !cluster
-        .meta
-        .iter()
-        .chain(&keys)
-        .all(|server| addresses.insert(server.address))
-    {
-        return Err(Failure::usage("two servers have the same address; each needs its own"));
-    }
-    let cluster = ClusterConfig { keys, ..cluster };
+    let servers: Vec<_> = cluster.servers().chain(init::named(Role::Keys, &members)).collect();
+    crate::addresses::check_together(servers.iter().map(|(name, at)| (*name, at.address)))?;
+    let cluster = ClusterConfig::new(cluster.cluster_id()?, servers);
     let ring = Keyring::from(&init::root_key(directory)?);
-    let table = |server: &MetaServer| format!("\n[[keys]]\nid = {}\naddress = \"{}\"\n", server.id, server.address);
-    let tables: String = cluster.keys.iter().map(table).collect();
+    let table = |server: &init::Member| format!("\n[[keys]]\nid = {}\naddress = \"{}\"\n", server.id, server.address);
+    let tables: String = members.iter().map(table).collect();
     // The other servers renew their certificates there.
     for home in std::fs::read_dir(directory.join("nodes"))? {
         let path = home?.path().join("node.toml");

@@ -37,7 +37,9 @@ impl Snapshot {
         let newest = answers.max_by_key(|status| (status.master.map(|master| master.id), status.leads));
         newest.ok_or_else(|| Failure {
             code: crate::failure::Code::Unreachable,
-            ..Failure::new("no key server answers; start them: dfs keys --config nodes/keys-N/node.toml")
+            ..Failure::new(
+                "no key server answers; start them: dfs machine start, or dfs keys --config nodes/keys-N/node.toml",
+            )
         })
     }
 }

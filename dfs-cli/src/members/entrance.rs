@@ -1,17 +1,18 @@
 //! What a caller without a certificate must know of a cluster, and how it asks there.
 //!
 //! An address is `dfs1.FINGERPRINT@1=10.0.0.1:7300,2=...`: the hash of the authority's certificate,
-//! and the key servers. A join token has `.NAME.SECRET` before the `@`.
+//! and the key servers. A join token has `.NAME.SECRET` before the `@`, where the name is that of
+//! one member, or `machine`.
 
 use std::fmt;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use dfs_client::AdminClient;
 use dfs_client::members::{NetError, ask_as_guest};
-use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer};
-use dfs_common::wire::members::{Admission, Confidential, GuestRequest, GuestResponse};
+use dfs_common::config::{ClusterConfig, HostPort};
+use dfs_common::wire::members::{Addresses, Admission, Confidential, GuestRequest, GuestResponse};
 use dfs_common::{Error, ErrorCode, MetaId, NodeName, RetryClass, Role};
 use dfs_crypto::Credentials;
 use dfs_crypto::certificate::{Applicant, Fingerprint, read_certificate};
@@ -19,6 +20,7 @@ use dfs_crypto::certificate::{Applicant, Fingerprint, read_certificate};
 use crate::failure::{Failure, Outcome};
 
 const PREFIX: &str = "dfs1";
+const MACHINE: &str = "machine";
 
 /// Long enough for an election among the key servers.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -28,19 +30,31 @@ const PAUSE: Duration = Duration::from_millis(200);
 const PROVIDER_PATIENCE: Duration = Duration::from_secs(45);
 const PROVIDER_PAUSE: Duration = Duration::from_secs(2);
 
+/// The same for a machine, which may have to wait for the join of another.
+const JOIN_PATIENCE: Duration = Duration::from_secs(75);
+
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Entrance {
-    pub(super) authority: Fingerprint,
-    pub(super) servers: Vec<(MetaId, SocketAddr)>,
+pub(crate) struct Entrance {
+    pub(crate) authority: Fingerprint,
+    pub(crate) servers: Vec<(MetaId, HostPort)>,
     /// Only a join token has this.
-    pub(super) ticket: Option<(NodeName, Confidential)>,
+    pub(crate) ticket: Option<(Invited, Confidential)>,
+}
+
+/// Whom a join token admits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Invited {
+    Member(NodeName),
+    Machine,
 }
 
 impl fmt::Display for Entrance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{PREFIX}.{}", hex::encode(self.authority.0))?;
-        if let Some((name, secret)) = &self.ticket {
-            write!(f, ".{name}.{}", secret.0)?;
+        match &self.ticket {
+            Some((Invited::Member(name), secret)) => write!(f, ".{name}.{}", secret.0)?,
+            Some((Invited::Machine, secret)) => write!(f, ".{MACHINE}.{}", secret.0)?,
+            None => {}
         }
         let servers: Vec<_> = self.servers.iter().map(|(id, at)| format!("{id}={at}")).collect();
         write!(f, "@{}", servers.join(","))
@@ -48,11 +62,18 @@ impl fmt::Display for Entrance {
 }
 
 impl Entrance {
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let (head, servers) = text.trim().split_once('@')?;
         let (authority, ticket) = match head.split('.').collect::<Vec<_>>()[..] {
             [PREFIX, authority] => (authority, None),
-            [PREFIX, authority, name, secret] => (authority, Some((name.parse().ok()?, Confidential(secret.into())))),
+            [PREFIX, authority, name, secret] => {
+                let invited = if name == MACHINE {
+                    Invited::Machine
+                } else {
+                    Invited::Member(name.parse().ok()?)
+                };
+                (authority, Some((invited, Confidential(secret.into()))))
+            }
             _ => return None,
         };
         let server = |text: &str| {
@@ -66,33 +87,64 @@ impl Entrance {
         })
     }
 
-    pub(super) fn of(config: &ClusterConfig) -> Outcome<Self> {
+    pub(crate) fn of(config: &ClusterConfig) -> Outcome<Self> {
         if config.keys.is_empty() {
             return Err(Failure::new(
                 "this cluster has no key service; add one: dfs keys setup --help",
             ));
         }
+        let servers = config.servers().filter(|(name, _)| name.role == Role::Keys);
         Ok(Self {
             authority: Fingerprint::of(&read_certificate(&config.credentials.join("ca.pem"))?),
-            servers: config.key_addresses().collect(),
+            servers: servers.map(|(name, at)| (MetaId(name.number), at)).collect(),
             ticket: None,
         })
     }
 
+    /// Takes the addresses of key servers that have moved since the configuration was written.
+    pub(crate) async fn follow_moves(&mut self, client: &AdminClient) -> Outcome<()> {
+        for (id, address) in client.key_server_addresses().await? {
+            let moved = self
+                .servers
+                .iter_mut()
+                .filter(|(known, at)| *known == id && at.address != address);
+            moved.for_each(|(_, at)| *at = address.into());
+        }
+        Ok(())
+    }
+
+    /// The key servers whose names resolve.
+    pub(crate) fn addresses(&self) -> Outcome<Addresses> {
+        let resolve = |(id, at): &(MetaId, HostPort)| Ok((*id, crate::addresses::parse(&at.to_string())?.address));
+        let (found, failed): (Vec<Result<_, String>>, Vec<_>) =
+            self.servers.iter().map(resolve).partition(Result::is_ok);
+        match failed.into_iter().find_map(Result::err) {
+            Some(why) if found.is_empty() => Err(Failure::new(format!("no key server can be called: {why}"))),
+            _ => Ok(found.into_iter().flatten().collect()),
+        }
+    }
+
     /// Asks one server after the other, until their leader answers.
-    pub(super) async fn ask(&self, request: &GuestRequest) -> Outcome<GuestResponse> {
-        let began = Instant::now();
+    pub(crate) async fn ask(&self, request: &GuestRequest) -> Outcome<GuestResponse> {
+        let (began, mut servers, mut patience) = (Instant::now(), self.addresses()?, PATIENCE);
         loop {
             let mut errors = Vec::new();
-            let (mut patience, mut pause) = (PATIENCE, PAUSE);
-            for &(id, address) in &self.servers {
+            let mut pause = PAUSE;
+            for (id, address) in servers.clone() {
                 let server = NodeName::new(Role::Keys, id.0);
                 match ask_as_guest(self.authority, (server, address), request).await {
                     Ok(GuestResponse::Failed(error)) if error.retry_class() == RetryClass::Fatal => {
                         return Err(Failure::plain(error));
                     }
+                    Ok(GuestResponse::Elsewhere(moved)) => {
+                        servers.extend(moved);
+                        patience = patience.max(JOIN_PATIENCE);
+                        errors.push(Error::from(ErrorCode::NotLeader).context(server));
+                    }
                     Ok(GuestResponse::Failed(error)) => {
-                        if error.code == ErrorCode::Timeout {
+                        if matches!(request, GuestRequest::JoinMachine(_)) {
+                            patience = JOIN_PATIENCE;
+                        } else if error.code == ErrorCode::Timeout {
                             (patience, pause) = (PROVIDER_PATIENCE, PROVIDER_PAUSE);
                         }
                         errors.push(error);
@@ -116,26 +168,24 @@ impl Entrance {
     }
 
     /// The credentials and configuration of a member that was admitted.
-    pub(super) fn admitted(applicant: &Applicant, admission: &Admission) -> Outcome<(Credentials, ClusterConfig)> {
+    pub(crate) fn admitted(applicant: &Applicant, admission: &Admission) -> Outcome<(Credentials, ClusterConfig)> {
         let credentials = applicant.admitted(admission.authority.clone(), admission.certificate.clone())?;
-        let servers = |all: &[(MetaId, SocketAddr)]| {
-            let server = |&(id, address): &(MetaId, _)| MetaServer { id: id.0, address };
-            all.iter().map(server).collect()
-        };
-        let config = ClusterConfig {
-            cluster: credentials.cluster().to_string(),
-            credentials: "credentials".into(),
-            cipher_library: CipherLibrary::default(),
-            node: None,
-            meta: servers(&admission.meta),
-            keys: servers(&admission.key_servers.clone().into_iter().collect::<Vec<_>>()),
-        };
+        let meta = admission
+            .meta
+            .iter()
+            .map(|&(id, address)| (NodeName::from(id), address));
+        let keys = admission
+            .key_servers
+            .iter()
+            .map(|(id, &address)| (NodeName::new(Role::Keys, id.0), address));
+        let named = |(name, address)| (name, HostPort::new(address, admission.names.get(&name).cloned()));
+        let config = ClusterConfig::new(credentials.cluster(), meta.chain(keys).map(named));
         Ok((credentials, config))
     }
 }
 
 /// Makes sure that credentials can be written into this directory, before a token is used up.
-pub(super) fn prepare(home: &Path) -> Outcome<std::path::PathBuf> {
+pub(crate) fn prepare(home: &Path) -> Outcome<std::path::PathBuf> {
     let credentials = home.join("credentials");
     crate::init::make_private(&credentials).with_context(|| format!("{} cannot be used", home.display()))?;
     Ok(credentials)

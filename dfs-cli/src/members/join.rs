@@ -2,6 +2,7 @@
 //! joins, and never leaves it.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use anyhow::Context;
 use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse, Invitation};
@@ -10,8 +11,8 @@ use dfs_crypto::Credentials;
 use dfs_crypto::certificate::Applicant;
 use dfs_crypto::key::fresh_secret;
 
-use super::entrance::{Entrance, prepare};
-use crate::args::{ClientVerb, JoinArgs, JoinTokenArgs};
+use super::entrance::{Entrance, Invited, prepare};
+use crate::args::{ClientVerb, JoinArgs, JoinTokenArgs, MachineArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
 use crate::runtime::block_on;
@@ -24,7 +25,10 @@ pub(crate) fn client(ClientVerb::Token { number, admin, token }: &ClientVerb) ->
 
 pub(crate) fn node(node: &str, token: &JoinTokenArgs) -> Outcome {
     let member = init::parse_member(node)?;
-    block_on(invite((Role::Storage, Some(member.id), Some(member.address)), token))
+    block_on(invite(
+        (Role::Storage, Some(member.id), Some(member.address.address)),
+        token,
+    ))
 }
 
 pub(crate) async fn invite(
@@ -43,13 +47,14 @@ pub(crate) async fn invite(
     };
     let client = loaded.connect_admin().await?;
     let name = client.invite(invitation).await.map_err(Failure::plain)?;
-    entrance.servers = client.key_server_addresses().await?;
+    entrance.follow_moves(&client).await?;
     client.close().await;
-    entrance.ticket = Some((name, Confidential(secret)));
+    entrance.ticket = Some((Invited::Member(name), Confidential(secret)));
     output::line(&entrance.to_string());
     output::complain(&format!(
-        "one machine can join as {name} with that within {}; there: dfs join TOKEN DIR",
-        dfs_common::time::readable_seconds(token.seconds)
+        "one machine can join as {name} with that within {}; there: dfs join TOKEN{}",
+        dfs_common::time::readable_seconds(token.seconds),
+        if role == Role::Storage { " DIR" } else { "" }
     ));
     Ok(Code::Ok)
 }
@@ -60,12 +65,35 @@ pub(crate) fn run(arguments: &JoinArgs) -> Outcome {
         token => token.to_owned(),
     };
     let entrance = Entrance::parse(&text);
-    let Some(((name, secret), entrance)) = entrance.and_then(|it| Some((it.ticket.clone()?, it))) else {
+    let Some(((invited, secret), entrance)) = entrance.and_then(|it| Some((it.ticket.clone()?, it))) else {
         return Err(Failure::usage(
-            "that is not a join token; get one with dfs node token or dfs client token",
+            "that is not a join token; get one with dfs machine add, dfs node token or dfs client token",
         ));
     };
-    let home = &arguments.directory;
+    match invited {
+        Invited::Machine => crate::machine::join(&entrance, secret, arguments),
+        Invited::Member(name) if arguments.machine != MachineArgs::default() => Err(Failure::usage(format!(
+            "the token is for {name} alone, which takes no options of a machine; get one with: dfs machine add"
+        ))),
+        Invited::Member(name) => as_member(&entrance, (name, secret), arguments),
+    }
+}
+
+fn as_member(entrance: &Entrance, (name, secret): (NodeName, Confidential), arguments: &JoinArgs) -> Outcome {
+    let home = match &arguments.directory {
+        Some(directory) => directory.as_path(),
+        None if name.role == Role::Storage => {
+            return Err(Failure::usage(format!(
+                "name a directory for {name}: dfs join TOKEN DIR"
+            )));
+        }
+        None => {
+            let system = Path::new(config::SYSTEM_DIRECTORY);
+            crate::files::make_public_directories(system)
+                .context("join as root, or name a directory: dfs join TOKEN DIR")?;
+            system
+        }
+    };
     let directory = prepare(home)?;
     let before = Credentials::load(&directory).ok();
     if let Some(before) = before.filter(|before| before.name() != name) {
@@ -79,7 +107,8 @@ pub(crate) fn run(arguments: &JoinArgs) -> Outcome {
     let GuestResponse::Admitted(admission) = block_on(entrance.ask(&GuestRequest::Join { secret, key }))? else {
         return Err(Failure::new("the key server has given an unexpected answer"));
     };
-    let (credentials, cluster) = Entrance::admitted(&applicant, &admission)?;
+    let (credentials, mut cluster) = Entrance::admitted(&applicant, &admission)?;
+    cluster.follow_moves = arguments.directory.is_none();
     credentials
         .save(&directory)
         .context("the token is used up, but the credentials are not saved")?;
@@ -87,18 +116,14 @@ pub(crate) fn run(arguments: &JoinArgs) -> Outcome {
     let (path, file) = match admission.address {
         Some(address) => (
             "node.toml",
-            init::node_file(&cluster, name, address, arguments.data.as_deref()),
+            init::node_file(&cluster, name, &address.into(), arguments.data.as_deref()),
         ),
         None => (CLUSTER_FILE, cluster),
     };
     let path = home.join(path);
     if path.exists() {
-        let meta = file.meta_addresses().map(|(id, address)| (NodeName::from(id), address));
-        for (server, address) in meta.chain(
-            file.key_addresses()
-                .map(|(id, at)| (NodeName::new(Role::Keys, id.0), at)),
-        ) {
-            config::move_server(&path, server, address)?;
+        for (server, address) in file.servers() {
+            config::move_server(&path, server, &address)?;
         }
     } else {
         config::write(&path, &file)?;

@@ -2,6 +2,6 @@
 //! (docs/design/access.md).
 
 pub(crate) mod cert;
-mod entrance;
+pub(crate) mod entrance;
 pub(crate) mod join;
 pub(crate) mod login;

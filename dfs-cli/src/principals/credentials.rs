@@ -6,6 +6,7 @@ use anyhow::Context;
 use dfs_common::config::ClusterConfig;
 use dfs_common::{CertificateIssue, PrincipalName, UserId};
 use dfs_crypto::Keyring;
+use dfs_crypto::certificate::CertificateAuthority;
 
 use crate::config::{self, Loaded};
 use crate::failure::{Failure, Outcome};
@@ -20,13 +21,7 @@ fn print_credentials(name: &PrincipalName, to: &Path) {
 
 /// Checks what can be checked before anything changes.
 pub(super) fn check_target(loaded: &Loaded, to: &Path) -> Outcome<()> {
-    let directory = home(loaded);
-    if !directory.join("ca/ca.key").exists() {
-        return Err(Failure::new(format!(
-            "{} has no ca/: credentials are issued where dfs init ran; name that directory's cluster.toml with --cluster",
-            directory.display()
-        )));
-    }
+    authority(home(loaded))?;
     match files::is_empty(to) {
         Ok(false) => Err(Failure::new(format!(
             "{} is not empty; name a new directory",
@@ -40,6 +35,23 @@ fn home(loaded: &Loaded) -> &Path {
     loaded.path.parent().unwrap_or(Path::new("/"))
 }
 
+/// The one of `dfs init`, or that of this machine's key server.
+fn authority(directory: &Path) -> Outcome<CertificateAuthority> {
+    let servers = std::fs::read_dir(directory.join("nodes"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let mut places = std::iter::once(directory.join("ca")).chain(servers.map(|it| it.path().join("credentials")));
+    let Some(place) = places.find(|it| it.join("ca.key").exists()) else {
+        return Err(Failure::new(format!(
+            "{} has no ca/ and no key server: run this on a machine with a key server, or where dfs init ran",
+            directory.display()
+        )));
+    };
+    let loaded = CertificateAuthority::load(&place);
+    Ok(loaded.with_context(|| format!("the certificate authority in {}", place.display()))?)
+}
+
 /// Writes everything that a mount of the user needs. `cluster.toml` comes last.
 pub(super) fn issue(
     loaded: &Loaded,
@@ -50,7 +62,7 @@ pub(super) fn issue(
     let credentials = to.join("credentials");
     init::make_private(to)?;
     init::make_private(&credentials)?;
-    let certificate = init::certify(&init::authority(directory)?, (id.into(), issue), &loaded.config)?;
+    let certificate = init::certify(&authority(directory)?, (id.into(), issue), &loaded.config)?;
     files::replace(&credentials.join(USER_FILE), name.as_str())?;
     certificate.save(&credentials).context("certificate")?;
     if loaded.config.keys.is_empty() {

@@ -24,7 +24,7 @@ struct Restored {
 }
 
 pub(super) async fn run(path: &Path, id: Option<u64>, to: Option<&Path>, cluster: &ClusterArgs) -> Outcome {
-    let (place, cluster, trash) = super::open(path, cluster, Use::Change).await?;
+    let (place, cluster, trash) = super::opening::open(path, cluster, Use::Change).await?;
     let target = to.map(Place::planned).transpose()?.unwrap_or_else(|| place.clone());
     if target.mount != place.mount {
         return Err(Failure::usage(format!("{} is on another mount", target.path.display())));

@@ -126,6 +126,10 @@ impl AdminClient {
         }
     }
 
+    pub async fn invite_machines(&self, invitation: dfs_common::wire::machines::MachineInvitation) -> Result<()> {
+        self.update_keys(KeyUpdate::InviteMachines(invitation)).await.map(drop)
+    }
+
     pub async fn set_login(&self, user: UserId, name: PrincipalName, change: LoginChange) -> Result<()> {
         let request = KeyUpdate::SetLogin { user, name, change };
         self.update_keys(request).await.map(drop)

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Epoch, Error, ErrorCode, Result, RetryClass, StorageId};
+use dfs_common::{ChainId, Epoch, Error, ErrorCode, Result, RetryClass, RoutingTable, StorageId};
 use dfs_file::retry::{self, Step};
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
@@ -29,6 +30,9 @@ const HEDGE: Duration = Duration::from_millis(250);
 /// The shortest interval between two checks of a chain that cannot take a write now.
 const REPAIR_POLL: Duration = Duration::from_millis(200);
 
+/// The leader begins to move chains away from a full node within this time, if it can.
+const MOVE_BEGINS: Duration = Duration::from_secs(3);
+
 /// How many times one request may show a new capability. One that was just issued can expire before
 /// it arrives.
 const SHOWN_MAX: u32 = 3;
@@ -46,7 +50,7 @@ impl Chunks {
             let started = Instant::now();
             let mut updates = self.routing.subscribe();
             let mut attempt = 0;
-            let mut shown = 0;
+            let (mut shown, mut relieved) = (0, None);
             let mut tried: Vec<StorageId> = Vec::new();
             loop {
                 let table = Arc::clone(&updates.borrow_and_update());
@@ -93,6 +97,13 @@ impl Chunks {
                     }
                 };
                 tracing::debug!(chain = %ask.chain, table = %table.version, attempt, %error, "{}: no answer, trying again", (ask.what)());
+                if error.code == ErrorCode::NoSpace
+                    && may_get_room(&table, ask.chain, &mut relieved)
+                    && remaining > REPAIR_POLL
+                {
+                    self.routing.newer_than(table.version, REPAIR_POLL).await;
+                    continue;
+                }
                 let repair = error.code == ErrorCode::TooFewReplicas;
                 let step = if remaining.is_zero() {
                     Step::Fail
@@ -158,6 +169,22 @@ impl Chunks {
             answer = &mut hedge => if answer.is_ok() { answer } else { primary.await },
         }
     }
+}
+
+/// Whether a write to a chain with a full member should wait, because chains move to other nodes.
+/// `since`: when it began to wait, or last saw such a move.
+fn may_get_room(table: &RoutingTable, chain: ChainId, since: &mut Option<Instant>) -> bool {
+    let Some(full) = table.chain(chain).filter(|_| table.nodes.len() > REPLICATION_TARGET) else {
+        return false;
+    };
+    let mut moving = table
+        .chains
+        .values()
+        .filter(|other| other.members.len() > REPLICATION_TARGET);
+    if moving.any(|other| other.members.iter().any(|member| full.state_of(member.node).is_some())) {
+        *since = None;
+    }
+    since.get_or_insert_with(Instant::now).elapsed() < MOVE_BEGINS
 }
 
 fn give_up(ask: &Ask<'_>, error: Error, started: Instant) -> Error {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::{ClusterId, Error, InodeId, Result, Role, UserId};
+use dfs_common::{ClusterId, InodeId, Result, Role, UserId};
 use dfs_crypto::nonce::NonceSource;
 use dfs_file::dirty::FLUSH_AGE_MS;
-use dfs_net::{BoxFuture, Endpoint};
+use dfs_net::BoxFuture;
 use dfs_tasks::{keep, panic_if_requested};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -17,7 +17,7 @@ use crate::conflicts::watch::keep_both;
 use crate::keys::Keys;
 use crate::meta::{Introduction, Leader, LeaderSearch, Session};
 use crate::mount::{Bounds, Mount};
-use crate::network::{ClientNetwork, Transport, local_address};
+use crate::network::{ClientNetwork, Transport, bind};
 use crate::options::ClientOptions;
 use crate::routing::RoutingCache;
 
@@ -35,22 +35,10 @@ const KEYS_WAIT: Duration = Duration::from_secs(15);
 
 impl Client {
     /// Opens a session and fetches the routing table.
-    pub async fn connect(options: ClientOptions) -> Result<Self> {
+    pub async fn connect(mut options: ClientOptions) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
-        let listen = options.listen.unwrap_or_else(|| {
-            local_address(
-                options
-                    .config
-                    .meta
-                    .iter()
-                    .chain(&options.config.keys)
-                    .map(|server| server.address),
-            )
-        });
-        let endpoint = Endpoint::bind(&options.credentials, listen)
-            .await
-            .map_err(Error::from)?;
+        let endpoint = bind(&mut options.config, &options.credentials, options.listen).await?;
         dfs_net::keep_renewed(&endpoint, &options.config.credentials, options.config.key_addresses());
         Self::connect_by(options, cluster, ClientNetwork::new(endpoint), deadline).await
     }
@@ -79,7 +67,10 @@ impl Client {
         network: ClientNetwork,
         deadline: Instant,
     ) -> Result<Self> {
-        let search = LeaderSearch::new(options.config.meta_addresses());
+        let mut search = LeaderSearch::new(options.config.meta_addresses());
+        if options.config.follow_moves {
+            search.forget_configured();
+        }
         let leader = Arc::new(Leader::new(network.clone(), search));
         let routing = Arc::new(RoutingCache::new());
         let own = Introduction {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dfs_common::planted::{self, Bug};
-use dfs_common::{ChainId, ChunkId, ChunkIndex, Epoch, ErrorCode, Hold, Level, Result};
+use dfs_common::{ChainId, ChunkId, Epoch, ErrorCode, Hold, Level, Result};
 use dfs_file::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
 use dfs_file::pending::CommitReason;
 use dfs_file::unsynced::UnsyncedWrites;
@@ -280,16 +280,10 @@ impl Mount {
         if planted::is(Bug::ForeignSyncSkipped) {
             return Ok(());
         }
-        let table = self.chunks.routing().current();
-        let chunks = file.layout.chunk_of(file.inner.lock().attributes.length_bytes).0;
-        let every = table
-            .tables
-            .get(&file.layout.table)
-            .map_or(0, |table| table.chains.len());
-        // A file with more chunks than chains is on all of them.
-        let chunks = chunks.min(u32::try_from(every).unwrap_or(u32::MAX));
-        let chains = (0..=chunks).map(|index| file.chain_of(&table, ChunkIndex(index)));
-        let chains: BTreeSet<ChainId> = chains.collect::<Result<_>>()?;
+        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
+        let last = file.layout.chunk_of(file.inner.lock().attributes.length_bytes).0;
+        let chains = file.layout.chains(&table.tables[&file.layout.table]);
+        let chains: BTreeSet<ChainId> = chains.take(last as usize + 1).collect();
         let mut tasks = JoinSet::new();
         for &chain in chains.difference(known) {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));

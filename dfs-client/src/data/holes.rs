@@ -5,7 +5,7 @@
 //!
 //! [`FileAttributes::sparse`]: dfs_common::wire::namespace::FileAttributes::sparse
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dfs_common::units::BLOCK_SIZE_BYTES;
@@ -129,7 +129,8 @@ impl Mount {
         let mut at = offset;
         while at < length {
             let (chunk, block) = (layout.chunk_of(at), layout.block_of(at));
-            let chain = file.chain_of(&self.chunks.routing().current(), chunk)?;
+            let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
+            let chain = file.chain_of(&table, chunk)?;
             let run = known.get(&chain).and_then(|found| covering(found, chunk, block));
             let run = match (run, known.get(&chain)) {
                 (Some(run), _) => Some(run),
@@ -165,9 +166,7 @@ impl Mount {
         wanted: RunsWanted,
         deadline: Instant,
     ) -> Result<Vec<FileRuns>> {
-        let table = self.chunks.routing().current();
-        let chains = table.tables.get(&layout.table).map(|table| table.chains.clone());
-        let chains: BTreeSet<ChainId> = chains.into_iter().flatten().collect();
+        let chains = self.chains(layout, deadline).await?;
         let mut questions = JoinSet::new();
         for chain in chains {
             let mount = Arc::clone(self);

@@ -343,7 +343,7 @@ impl Mount {
         .await?;
         let first = part.offset / BLOCK_SIZE_BYTES;
         let blocks = (part.offset + part.length).div_ceil(BLOCK_SIZE_BYTES) - first;
-        let table = self.chunks.routing().current();
+        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
         let chain = file.chain_of(&table, part.chunk.index)?;
         let seen = self.chunks.seen(part.chunk);
         let (runs, mut plain) = self

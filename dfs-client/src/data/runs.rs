@@ -77,7 +77,7 @@ impl Mount {
         durability: Durability,
         deadline: Instant,
     ) -> Result<Written> {
-        let table = self.chunks.routing().current();
+        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
         let chain = file.chain_of(&table, run.chunk)?;
         let mut from = BaseFrom::Memory;
         let mut attempt = 0;

@@ -324,12 +324,10 @@ impl Mount {
         inner.learn(fresh);
     }
 
-    fn chains(&self, file: &FileState) -> BTreeSet<ChainId> {
-        let table = self.chunks.routing().current();
-        let table = table.tables.get(&file.layout.table);
-        table
-            .map(|table| table.chains.iter().copied().collect())
-            .unwrap_or_default()
+    /// The chains that may have chunks of a file.
+    pub(super) async fn chains(&self, layout: &dfs_common::Layout, deadline: Instant) -> Result<BTreeSet<ChainId>> {
+        let routing = self.chunks.routing().with_table(layout.table, deadline).await?;
+        Ok(layout.chains(&routing.tables[&layout.table]).collect())
     }
 
     /// Where the file's data ends on its chains. Checks only the chunk of `length` and later ones,
@@ -337,7 +335,7 @@ impl Mount {
     async fn data_end(self: &Arc<Self>, file: &Arc<FileState>, length: u64, deadline: Instant) -> Result<u64> {
         let from = file.layout.chunk_of(length);
         let mut questions = JoinSet::new();
-        for chain in self.chains(file) {
+        for chain in self.chains(&file.layout, deadline).await? {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             questions.spawn(trace::follow(async move {
                 mount
@@ -523,7 +521,7 @@ impl Mount {
                 }
             }
             None => {
-                for chain in self.chains(file) {
+                for chain in self.chains(&file.layout, deadline).await? {
                     let (mount, file) = (Arc::clone(self), Arc::clone(file));
                     tasks.spawn(trace::follow(async move {
                         mount.remove_range(&file, chain, (first_whole, cut), deadline).await
@@ -592,7 +590,7 @@ impl Mount {
     ) -> Result<()> {
         let chunk = ChunkId::new(file.data, index);
         loop {
-            let table = self.chunks.routing().current();
+            let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
             let chain = file.chain_of(&table, index)?;
             let (version, mut base) = self.read_block(file, chain, chunk, block, deadline).await?;
             let before = base.clone();
@@ -647,7 +645,7 @@ impl Mount {
         payload: Bytes,
         deadline: Instant,
     ) -> Result<ChunkVersion> {
-        let table = self.chunks.routing().current();
+        let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
         let chain = file.chain_of(&table, index)?;
         let chunk = ChunkId::new(file.data, index);
         let how = (file.write_level, Durability::Now);

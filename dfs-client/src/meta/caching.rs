@@ -309,7 +309,11 @@ impl Session {
         let session = self.id();
         let (run, done) = self.leases.inner.lock().cache.position();
         let joins = self.joins(buffers);
-        let wait = if joins.is_some() { Duration::ZERO } else { RECALL_WAIT };
+        let wait = if joins.is_some() {
+            Duration::ZERO
+        } else {
+            self.leader.wait_within(RECALL_WAIT)
+        };
         let request = MetaRequest::Recalls(RecallQuestion {
             session,
             run,

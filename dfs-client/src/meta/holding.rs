@@ -152,7 +152,7 @@ async fn begin(session: &Session) -> Result<Hold> {
 async fn ask_wanted(session: &Session, hold: Hold, wait: Duration) -> Result<bool> {
     let request = MetaRequest::Wanted {
         hold,
-        wait_ms: wait.as_millis() as u32,
+        wait_ms: session.leader.wait_within(wait).as_millis() as u32,
     };
     let what = || "whether anybody wants what this mount holds".to_owned();
     let deadline = Instant::now() + wait + WANTED_DEADLINE;

@@ -70,6 +70,13 @@ impl Leader {
         self.search.lock().configured().clone()
     }
 
+    /// For how long a request that renews a lease may wait at the leader. The lease counts from the
+    /// request, and must last until the next answer, so the wait gives way to the round trips.
+    pub(super) fn wait_within(&self, usual: Duration) -> Duration {
+        let server = self.search.lock().current();
+        usual.saturating_sub(server.map_or(Duration::ZERO, |server| self.network.distance(server)))
+    }
+
     fn now_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
     }
@@ -154,6 +161,7 @@ impl Leader {
                     Ok(response) => {
                         if let Some(table) = response.routing() {
                             self.search.lock().hear(&table.meta);
+                            self.network.hear_names(table);
                         }
                         return Ok(Answer { response, repeated });
                     }
@@ -220,7 +228,7 @@ impl Leader {
         let preferred = self.network.meta(first, request, time);
         tokio::pin!(preferred);
         let others = self.search.lock().others(first.0);
-        let mut pause = HEDGE_AFTER + patience;
+        let mut pause = HEDGE_AFTER + patience + 2 * self.network.distance(first);
         for &other in others.iter().cycle() {
             let second = || async move {
                 self.silence_of(first.0).await;

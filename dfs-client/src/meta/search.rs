@@ -44,6 +44,10 @@ impl LeaderSearch {
         self.servers.configured()
     }
 
+    pub(crate) fn forget_configured(&mut self) {
+        self.servers.forget_configured();
+    }
+
     /// Records where the group's servers are, according to its routing table.
     pub(crate) fn hear(&mut self, meta: &BTreeMap<MetaId, SocketAddr>) {
         self.servers.hear(meta);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::keys::{Envelope, PublicKey};
+use super::key_parts::{Envelope, PublicKey};
 use crate::id::KekVersion;
 use crate::time::Timestamp;
 use crate::volume::VolumeId;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{DataId, InodeId, KekVersion, SessionId};
+use crate::id::{ChainTableId, DataId, InodeId, KekVersion, SessionId};
 use crate::volume::VolumeId;
 
 /// A file's data key, wrapped with the key-encryption key of this version (AES-256-GCM: nonce 12 B,
@@ -37,6 +37,9 @@ pub enum NewData {
     LikeInode,
     /// One of the session's own numbers, which begin at 1.
     OfSession(u64),
+    /// Like `LikeInode`, from a mount that has laid the file out on this table already. The group
+    /// may have a newer one by now.
+    LikeInodeOn(ChainTableId),
 }
 
 impl NewData {
@@ -44,7 +47,7 @@ impl NewData {
     #[must_use]
     pub const fn id(self, session: SessionId, inode: InodeId) -> DataId {
         match self {
-            Self::LikeInode => DataId::numbered(inode.0),
+            Self::LikeInode | Self::LikeInodeOn(_) => DataId::numbered(inode.0),
             Self::OfSession(number) => DataId {
                 origin: session,
                 number,

@@ -6,9 +6,10 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::members::{Addresses, Revoked};
-use crate::chain::RoutingTable;
+use super::routing::RoutingUpdate;
 use crate::id::{InodeId, KeyRevision, MetaId, RoutingVersion, SessionId};
 use crate::time::Timestamp;
+use crate::timing::Link;
 use crate::volume::VolumeId;
 
 /// Renews a session and reports its open files. The leader keeps these reports only in memory. It
@@ -34,6 +35,8 @@ pub struct KeepAlive {
     /// The client has fetched its keys after it heard of this revision, and has reported all files
     /// that it created before.
     pub keys: KeyRevision,
+    /// The server that is farthest away, unless all are near.
+    pub farthest: Option<Link>,
 }
 
 /// Panics of a dfs process in the last hour.
@@ -66,7 +69,7 @@ impl Panics {
 pub struct KeepAliveAnswer {
     /// The leader does not have the previous report: the next one must be the complete list.
     pub send_all: bool,
-    pub routing: Option<RoutingTable>,
+    pub routing: Option<RoutingUpdate>,
     /// The group's present time. Timestamps of files follow it, whatever the client's clock says.
     pub time: Timestamp,
     /// If it has risen, the client fetches its keys again.

@@ -6,31 +6,17 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::backup::BackupState;
+use super::disk_room::DiskRoom;
 use super::keep_alive::Panics;
-use super::keys::WrapperKind;
-use super::members::MemberKey;
-use super::status::DiskRoom;
+use super::key_parts::{LogMark, MemberKey, WrapperKind};
 use crate::id::{CertificateIssue, MetaId, NodeName};
+use crate::location::MachineReport;
 use crate::time::Timestamp;
+use crate::timing::Link;
 use crate::volume::VolumeId;
 
 /// Interval at which a key server reports to the metadata leader.
 pub const KEY_REPORT_MS: u64 = 1_000;
-
-/// An entry of a group's log. A log that ends at a later one has it too, if it was committed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct LogMark {
-    pub term: u64,
-    pub index: u64,
-}
-
-impl LogMark {
-    /// No log reaches it.
-    pub const UNKNOWN: Self = Self {
-        term: u64::MAX,
-        index: u64::MAX,
-    };
-}
 
 /// The condition of one key server, for `dfs health`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,4 +59,8 @@ pub struct CheckIn {
     pub requires: BTreeMap<MetaId, CertificateIssue>,
     /// Only from the leader.
     pub committed: Option<LogMark>,
+    pub machine: MachineReport,
+    pub farthest: Option<Link>,
+    /// It corrects the addresses in its configuration by itself.
+    pub follows_moves: bool,
 }

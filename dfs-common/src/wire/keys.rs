@@ -9,13 +9,16 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::backup::{BackupLock, BackupPlan, BackupRecord, KnownBackups};
-pub use super::key_report::{CheckIn, KEY_REPORT_MS, KeyReport, LogMark};
+pub use super::key_parts::{Envelope, LogMark, PublicKey, WrapperKind};
+pub use super::key_report::{CheckIn, KEY_REPORT_MS, KeyReport};
+use super::machines::{Census, MachineInvitation};
 use super::members::{Invitation, LoginChange, MemberEvent, MemberKey, Provider, ProviderOptions, Validity};
 use super::namespace::WrappedKey;
-use super::update::{Once, UpdateId};
+use super::once::{Once, UpdateId};
 use crate::access::{PrincipalName, UserId};
+use crate::chain::MetaPlace;
 use crate::error::Error;
-use crate::id::{CertificateIssue, DataId, InodeId, KekVersion, KeyRevision, MetaId, NodeName, SessionId};
+use crate::id::{CertificateIssue, DataId, InodeId, KekVersion, KeyRevision, MetaId, NodeName, SessionId, StorageId};
 use crate::time::Timestamp;
 use crate::token::TokenId;
 use crate::volume::VolumeId;
@@ -26,17 +29,6 @@ pub const FILE_KEYS_MAX: usize = 128;
 
 /// Most versions of one volume's KEK that exist at a time.
 pub const KEK_VERSIONS_MAX: usize = 2_048;
-
-/// An X25519 key, to which an [`Envelope`] is sealed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PublicKey(pub [u8; 32]);
-
-/// Keys that only the owner of one [`PublicKey`] can open (HPKE, RFC 9180).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Envelope {
-    pub encapsulated: Vec<u8>,
-    pub ciphertext: Vec<u8>,
-}
 
 /// Names a master key. Each destruction of keys begins a new generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -150,6 +142,7 @@ pub enum KeyUpdate {
     ForgetBackup(String),
     /// `None` ends the automatic backups.
     AutomateBackups(Option<BackupPlan>),
+    InviteMachines(MachineInvitation),
 }
 
 impl KeyUpdate {
@@ -196,25 +189,6 @@ pub struct VolumeKeks {
     pub keks: Envelope,
     /// After this time, a client that creates files should ask again.
     pub current_for_s: u32,
-}
-
-/// What protects the master key on one key server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum WrapperKind {
-    File,
-    Pkcs11,
-    OpenBao,
-}
-
-impl fmt::Display for WrapperKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::File => "file",
-            Self::Pkcs11 => "pkcs11",
-            Self::OpenBao => "openbao",
-        })
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -323,6 +297,15 @@ pub enum KeyServerRequest {
     },
     /// The [`KekRange`] of every volume that has had keys.
     Ranges,
+    Census,
+    /// A machine that joins takes the place of this server, also if that still runs.
+    Succeed {
+        server: NodeName,
+        place: MetaPlace,
+    },
+    Retire(BTreeSet<StorageId>),
+    /// `meta.key`, sealed for a machine that becomes a metadata server.
+    MetaKey(PublicKey),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -346,6 +329,8 @@ pub enum KeyServerAnswer {
     /// The answer to a permit, a new floor and an issued version.
     Range(KekRange),
     Ranges(BTreeMap<VolumeId, KekRange>),
+    Census(Census),
+    MetaKey(Envelope),
 }
 
 /// What the metadata group knows about the versions of a volume's KEK. It outlasts the key servers,

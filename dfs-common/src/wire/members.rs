@@ -2,12 +2,13 @@
 //! (docs/design/access.md).
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::keys::LogMark;
+use super::key_parts::LogMark;
+pub use super::key_parts::{Confidential, MemberKey};
+use super::machines::{MachineAdmission, MachineApplication};
 use crate::access::PrincipalName;
 use crate::error::Error;
 use crate::id::{CertificateIssue, MetaId, NodeName, Role};
@@ -22,10 +23,6 @@ pub type Revoked = BTreeMap<NodeName, CertificateIssue>;
 /// Where the servers of one group are.
 pub type Addresses = BTreeMap<MetaId, SocketAddr>;
 
-/// The Ed25519 key that a certificate is wanted for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberKey(pub [u8; 32]);
-
 /// What a key server must know of the cluster: which certificates are valid, where the
 /// servers are, and how far its own group has come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,17 +36,8 @@ pub struct Validity {
     pub key_servers: Addresses,
     /// What the last leader of the key servers has reported as committed.
     pub committed: LogMark,
-}
-
-/// A text that no log may show.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Confidential(pub String);
-
-impl fmt::Debug for Confidential {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Confidential(..)")
-    }
+    /// The host names that metadata and key servers have reported.
+    pub names: BTreeMap<NodeName, String>,
 }
 
 /// Lets one machine join, once.
@@ -110,6 +98,7 @@ pub enum GuestRequest {
         device_code: Confidential,
         key: MemberKey,
     },
+    JoinMachine(Box<MachineApplication>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,6 +110,9 @@ pub enum GuestResponse {
     Failed(Error),
     /// Like `Pending`, and the provider wants longer pauses.
     SlowDown,
+    MachineAdmitted(Box<MachineAdmission>),
+    /// This server does not lead, and the key servers are there now.
+    Elsewhere(Addresses),
 }
 
 /// Everything that a new member needs besides its private key.
@@ -134,6 +126,8 @@ pub struct Admission {
     pub address: Option<SocketAddr>,
     pub user: Option<PrincipalName>,
     pub key_servers: Addresses,
+    /// The host names of metadata and key servers.
+    pub names: BTreeMap<NodeName, String>,
 }
 
 /// Where a user confirms a log-in.
@@ -158,4 +152,6 @@ pub enum MemberEvent {
     LogIn(String),
     /// Says what has changed.
     SetLogin(String),
+    /// Says how many machines, and whose place they take.
+    InviteMachines(String),
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -15,12 +16,15 @@ pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, Notices, 
 use super::keys::{KeyServerAnswer, KeyServerRequest};
 use super::lease::{LeaseKind, LeasedAnswer, LeasedRequest, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
 pub use super::live_sessions::LiveSessions;
+use super::machines::ServerAddresses;
 use super::members::{Addresses, Revoked};
 use super::namespace::{NamespaceAnswer, NamespaceChange, NamespaceRead};
 use super::observe;
+pub use super::once::{Once, UpdateId};
+use super::routing::RoutingUpdate;
 pub use super::status::*;
 use super::trash::TrashEntry;
-pub use super::update::{Once, Update, UpdateId};
+pub use super::update::{AllowanceRequest, NodeAction, Update};
 use crate::access::{Capability, UserId};
 use crate::chain::{Rest, RoutingTable};
 use crate::conflict::{ConflictEntry, ConflictId, Divergence, Verdict};
@@ -31,13 +35,16 @@ use crate::id::{
     SessionId, StorageId, StoreId,
 };
 use crate::id_map::MappedHost;
+use crate::location::MachineReport;
+pub use crate::timing::{HEARD_WITHIN_MS, LEADER_CONFIRMED_MS, NODE_LEASE_MS, SELF_FENCE_MS};
+use crate::timing::{Link, Timing};
 
 use crate::name::ValidName;
 use crate::principal::Principals;
 use crate::time::Timestamp;
 use crate::token::{TokenId, TokenInfo};
 use crate::trash::TrashId;
-use crate::volume::{Account, Owner, Quota, VolumeId, VolumeInfo};
+use crate::volume::{Account, Quota, VolumeId, VolumeInfo};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaRequest {
@@ -199,21 +206,8 @@ pub enum MetaRequest {
     CallbackDone(CallbackDone),
     /// The addresses of the key servers that were moved or replaced.
     KeyServers,
-}
-
-/// Asks for an allowance: by how much the files of one owner in a volume may grow before the
-/// session reports their lengths. It replaces the one that the session has for that owner.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AllowanceRequest {
-    pub session: SessionId,
-    pub volume: VolumeId,
-    pub owner: Owner,
-    /// One of the files that grow. Without one, or if it has another owner by now, the allowance
-    /// can only become smaller.
-    pub file: Option<InodeId>,
-    /// With less, the request fails.
-    pub needed: u64,
-    pub wanted: u64,
+    /// The same for both groups, with host names.
+    MovedServers,
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -269,7 +263,7 @@ pub enum MetaResponse {
     LocksWanted(Vec<InodeId>),
     Read(Vec<Result<NamespaceAnswer, Error>>),
     /// `None`: nothing newer.
-    Routing(Option<RoutingTable>),
+    Routing(Option<RoutingUpdate>),
     Status(Box<ClusterStatus>),
     Heartbeat(HeartbeatAnswer),
     ResyncDone,
@@ -333,18 +327,20 @@ pub enum MetaResponse {
     /// Whether any of the mounts that were called has the file open.
     CalledBack(FileUse),
     KeyServers(Addresses),
+    MovedServers(ServerAddresses),
 }
 
 impl MetaResponse {
-    /// The routing table in this response, if it has one.
+    /// What this response has of a routing table; see [`RoutingUpdate::changed`].
     #[must_use]
     pub fn routing(&self) -> Option<&RoutingTable> {
-        match self {
+        let update = match self {
             Self::Routing(table) => table.as_ref(),
             Self::KeepAlive(answer) => answer.routing.as_ref(),
             Self::Heartbeat(answer) => answer.routing.as_ref(),
             _ => None,
-        }
+        };
+        update.map(RoutingUpdate::changed)
     }
 }
 
@@ -353,24 +349,6 @@ pub const SESSION_LEASE_MS: u64 = 60_000;
 
 /// Interval at which a storage node renews its lease.
 pub const HEARTBEAT_MS: u64 = 100;
-
-/// A storage node stops serving when its last acknowledged heartbeat was sent longer ago than this.
-pub const SELF_FENCE_MS: u64 = 550;
-
-/// The metadata group declares a storage node down after this long without a heartbeat. The gap to
-/// [`SELF_FENCE_MS`] covers a deposed leader that does not know it yet. Such a leader grants leases
-/// only while a quorum has answered it within [`LEADER_CONFIRMED_MS`], and a new leader waits a
-/// whole lease before it removes any node.
-pub const NODE_LEASE_MS: u64 = 800;
-
-/// The leader grants no lease to a node whose last answered heartbeat is older than this. A granted
-/// lease must end, by the node's own clock, within [`NODE_LEASE_MS`] of the last heartbeat that was
-/// answered. The 50 ms allow for clocks that run at different speeds.
-pub const HEARD_WITHIN_MS: u64 = NODE_LEASE_MS - SELF_FENCE_MS - 50;
-
-/// A leader that no quorum has confirmed for this long grants no leases, and confirms its
-/// leadership before it answers a read.
-pub const LEADER_CONFIRMED_MS: u64 = 160;
 
 /// The session may assign the inode numbers `first..end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -427,26 +405,6 @@ pub struct Heartbeat {
     pub configured: BTreeMap<MetaId, SocketAddr>,
 }
 
-/// What an administrator may request for a storage node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NodeAction {
-    /// Move its chains to other nodes.
-    Drain,
-    /// Keep its chains after all.
-    Undrain,
-    /// It may be away for a long time; no other node takes its place.
-    BeginMaintenance,
-    EndMaintenance,
-    /// Forget the node. Allowed only when it is away and in no chain.
-    Remove,
-    /// Chains that wait for this node's disk, which has their only complete copy, continue with the
-    /// data that the other members have.
-    AcceptDataLoss,
-    /// The disk is sound despite the errors it reported: the node opens the store that it had
-    /// condemned. Only the present leader tells it so.
-    Trust,
-}
-
 /// What a storage node reports about itself and its neighbours. It reveals failures that a missing
 /// heartbeat would not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -467,6 +425,9 @@ pub struct Signs {
     pub port_taken: bool,
     /// `None`: no panics.
     pub panics: Option<Panics>,
+    pub machine: Option<Arc<MachineReport>>,
+    /// The server that is farthest away, unless all are near.
+    pub farthest: Option<Link>,
 }
 
 /// Damage that a metadata server found, and how it was handled.
@@ -507,7 +468,9 @@ pub struct HeartbeatAnswer {
     /// The node must leave its chains for a while. It gives up its lease at once and confirms that
     /// in its next heartbeat.
     pub stand_aside: bool,
-    pub routing: Option<RoutingTable>,
+    pub routing: Option<RoutingUpdate>,
+    /// How long the lease lasts.
+    pub timing: Timing,
     /// Chains that the node must stop serving for good in this epoch, because it is about to leave
     /// them.
     pub retire: Vec<(ChainId, Epoch)>,
@@ -518,4 +481,13 @@ pub struct HeartbeatAnswer {
     pub sessions: Option<LiveSessions>,
     /// The group's time, by which certificates expire.
     pub time: Timestamp,
+}
+
+impl Update {
+    /// A new request. To repeat it, send the result again.
+    #[must_use]
+    pub fn once(self) -> MetaRequest {
+        let id = UpdateId::fresh();
+        MetaRequest::Update(Once { id, what: self })
+    }
 }

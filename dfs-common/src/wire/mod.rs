@@ -12,18 +12,23 @@ mod awaited;
 pub mod backup;
 pub mod callback;
 mod change;
+mod disk_room;
 mod file_key;
 pub mod health;
 pub mod hold;
 mod keep_alive;
+mod key_parts;
 mod key_report;
 pub mod keys;
 pub mod lease;
 mod live_sessions;
+pub mod machines;
 pub mod members;
 pub mod meta;
 pub mod namespace;
 pub mod observe;
+mod once;
+pub mod routing;
 mod status;
 pub mod storage;
 pub mod trash;
@@ -36,7 +41,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 28;
+pub const PROTOCOL_VERSION: u32 = 29;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

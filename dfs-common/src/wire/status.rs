@@ -5,14 +5,16 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+pub use super::disk_room::DiskRoom;
 use super::health::{Muted, StandsAside};
 use super::keep_alive::Panics;
-use super::keys::KeyReport;
+use super::key_report::KeyReport;
 use super::members::Addresses;
 use crate::chain::RoutingTable;
 use crate::errno::Scarce;
 use crate::health::Problem;
 use crate::id::{ChainId, Epoch, InodeId, MetaId, NodeName, Role, StorageId};
+use crate::timing::Link;
 
 /// Number of chunks on a node's disk that are damaged now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +83,9 @@ pub struct ClusterStatus {
     pub unconfirmed: Vec<Problem>,
     /// Set if the audit trail reaches back less far than it should.
     pub short_trail: Option<ShortTrail>,
+    /// Servers and mounts that are farther from a server than dfs supports; at most
+    /// [`SLOW_LINKS_MAX`].
+    pub slow_links: Vec<(NodeName, Link)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +94,9 @@ pub struct ShortTrail {
     pub seconds: u32,
     pub wanted_days: u32,
 }
+
+/// Most slow links in one status.
+pub const SLOW_LINKS_MAX: usize = 100;
 
 /// Most expiring certificates in one status.
 pub const EXPIRING_MAX: usize = 100;
@@ -147,28 +155,6 @@ pub struct MetaStatus {
     pub alive: bool,
     /// Room on its disk. `None` until the server has reported it to the leader.
     pub room: Option<DiskRoom>,
-}
-
-/// Room on the disk of a metadata or key server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskRoom {
-    pub total_bytes: u64,
-    pub free_bytes: u64,
-    /// With less than this free, the server refuses, while it leads, all changes that take up room.
-    pub kept_bytes: u64,
-}
-
-impl DiskRoom {
-    #[must_use]
-    pub const fn is_short(&self) -> bool {
-        self.free_bytes < self.kept_bytes
-    }
-
-    /// Whether free space is getting close to [`Self::kept_bytes`].
-    #[must_use]
-    pub const fn is_low(&self) -> bool {
-        self.free_bytes < self.kept_bytes + self.kept_bytes / 2
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

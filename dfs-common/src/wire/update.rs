@@ -1,16 +1,13 @@
 //! Requests that change something and have no number within a session.
 //!
 //! Callers repeat requests, also to several servers at once, and a copy can arrive late. So such a
-//! request exists only inside [`Once`]: the group records its id and its outcome together with the
+//! request exists only inside `Once`: the group records its id and its outcome together with the
 //! change, and answers every further copy from that record.
-
-use std::hash::BuildHasher;
 
 use serde::{Deserialize, Serialize};
 
 use super::audit::AuditSettings;
 use super::keys::KeyEvent;
-use super::meta::{AllowanceRequest, MetaRequest, NodeAction};
 use crate::chain::MetaPlace;
 use crate::conflict::{ConflictId, Resolution};
 use crate::health::HealthCode;
@@ -20,41 +17,7 @@ use crate::principal::PrincipalChange;
 use crate::token::{TokenId, TokenRequest};
 use crate::trash::TrashId;
 use crate::volume::VolumeChange;
-
-/// The same in all copies of one request, and in no other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct UpdateId(pub [u8; 16]);
-
-impl UpdateId {
-    /// The standard library keys each hasher with 128 random bits from the system.
-    #[must_use]
-    #[expect(clippy::disallowed_types, reason = "no decision depends on the value")]
-    pub fn fresh() -> Self {
-        let keyed = std::hash::RandomState::new();
-        let number = u128::from(keyed.hash_one(0)) << 64 | u128::from(keyed.hash_one(1));
-        Self(number.to_le_bytes())
-    }
-
-    /// The id of a request that nothing but these bytes identifies.
-    #[must_use]
-    pub fn of(bytes: &[u8]) -> Self {
-        let hash = blake3::hash(bytes);
-        Self(std::array::from_fn(|at| hash.as_bytes()[at]))
-    }
-
-    /// The id of one of the steps that this request takes.
-    #[must_use]
-    pub fn step(self, number: u32) -> Self {
-        Self::of(&[&self.0[..], &number.to_le_bytes()].concat())
-    }
-}
-
-/// A request that takes effect once, however often it arrives.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Once<T> {
-    pub id: UpdateId,
-    pub what: T,
-}
+use crate::volume::{Owner, VolumeId};
 
 /// A change that the metadata group is asked for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,11 +92,39 @@ pub enum Update {
     },
 }
 
-impl Update {
-    /// A new request. To repeat it, send the result again.
-    #[must_use]
-    pub fn once(self) -> MetaRequest {
-        let id = UpdateId::fresh();
-        MetaRequest::Update(Once { id, what: self })
-    }
+/// Asks for an allowance: by how much the files of one owner in a volume may grow before the
+/// session reports their lengths. It replaces the one that the session has for that owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AllowanceRequest {
+    pub session: SessionId,
+    pub volume: VolumeId,
+    pub owner: Owner,
+    /// One of the files that grow. Without one, or if it has another owner by now, the allowance
+    /// can only become smaller.
+    pub file: Option<InodeId>,
+    /// With less, the request fails.
+    pub needed: u64,
+    pub wanted: u64,
+}
+
+/// What an administrator may request for a storage node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NodeAction {
+    /// Move its chains to other nodes.
+    Drain,
+    /// Keep its chains after all.
+    Undrain,
+    /// It may be away for a long time; no other node takes its place.
+    BeginMaintenance,
+    EndMaintenance,
+    /// Forget the node. Allowed only when it is away and in no chain.
+    Remove,
+    /// Chains that wait for this node's disk, which has their only complete copy, continue with the
+    /// data that the other members have.
+    AcceptDataLoss,
+    /// The disk is sound despite the errors it reported: the node opens the store that it had
+    /// condemned. Only the present leader tells it so.
+    Trust,
+    /// Drain it, then revoke its certificate and forget it.
+    Retire,
 }

@@ -11,7 +11,7 @@ use dfs_common::wire::keys::{KeyEvent, KeyResponse};
 use tracing::warn;
 
 use super::file::{Backup, Header};
-use super::taking::Automatic;
+use super::known::Automatic;
 use crate::error::KeyError;
 use crate::service::KeyService;
 use crate::updates::Requester;
@@ -22,6 +22,11 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// A directory on a network may hang.
 const SLOW: Duration = Duration::from_secs(5);
+
+/// The first machine may be lost, and a backup may have the last copy of that key.
+const LOSES_ROOT_KEY: KeyError = KeyError::BadBackup(
+    "the backups there have the root key, and the new ones would not; name it with --root-key, or another directory",
+);
 
 /// Runs for as long as the server does.
 pub(crate) async fn run(service: Arc<KeyService>) {
@@ -76,10 +81,12 @@ impl KeyService {
         let write = move || {
             // Not its parents: one of them may be a mount point that is missing.
             let _ = fs::create_dir(&directory);
-            if Backup::read(&path).is_ok_and(|old| old.header.has_more_than(&header)) {
-                return Err(KeyError::BetterBackup(path));
+            match Backup::read(&path).map(|old| old.header) {
+                Ok(old) if old.has_more_than(&header) => return Err(KeyError::BetterBackup(path)),
+                Ok(old) if old.lock.root.is_some() && header.lock.root.is_none() => return Err(LOSES_ROOT_KEY),
+                _ => {}
             }
-            dfs_crypto::file::replace(&path, &bytes).map_err(KeyError::file(&path))?;
+            dfs_crypto::file::replace(&path, &bytes).map_err(|error| KeyError::BackupFile(path, error))?;
             Ok(Some(header))
         };
         Ok(tokio::task::spawn_blocking(write)
@@ -94,8 +101,15 @@ impl KeyService {
             return Err(KeyError::BadBackup("the directory of automatic backups needs an absolute path").into());
         }
         let what = directory.map_or_else(|| "no longer automatic".to_owned(), |it| format!("automatic, in {it}"));
-        self.metadata.record(by, KeyEvent::Backup(what)).await?;
         let is_same = |old: &BackupPlan| Some(old.directory.as_str()) == directory;
+        if let Some((old, new)) = vault.backup_plan.as_ref().zip(plan.as_ref())
+            && is_same(old)
+            && old.lock.root.is_some()
+            && new.lock.root.is_none()
+        {
+            return Err(LOSES_ROOT_KEY.into());
+        }
+        self.metadata.record(by, KeyEvent::Backup(what)).await?;
         if let Some(plan) = plan
             .as_ref()
             .filter(|_| !vault.backup_plan.as_ref().is_some_and(is_same))

@@ -5,9 +5,10 @@
 
 mod automatic;
 mod file;
+pub(crate) mod known;
 mod seed;
 mod taking;
 
 pub(crate) use automatic::run;
 pub use file::{BACKUP_MAX_BYTES, Backup, Contents, Header};
-pub(crate) use taking::{Backups, PIECE_BYTES};
+pub(crate) use taking::PIECE_BYTES;

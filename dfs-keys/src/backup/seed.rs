@@ -12,7 +12,7 @@ use tracing::info;
 use zeroize::Zeroizing;
 
 use super::file::{BACKUP_MAX_BYTES, Contents, Header, frame, unframe};
-use super::taking::Backups;
+use super::known::Backups;
 use crate::error::KeyError;
 use crate::service::KeyService;
 use crate::vault::Change;
@@ -28,6 +28,7 @@ impl Contents {
     /// unless the servers will replace it by themselves.
     pub fn plant(&self, header: &Header, place: Option<&str>, credentials: &Path) -> Result<()> {
         let mut changes = self.vault.clone();
+        changes.retain(|change| !matches!(change, Change::MachineTicket(..)));
         for change in &mut changes {
             // A join token may have been used since.
             if let Change::Member(_, member) = change {

@@ -97,7 +97,7 @@ pub(super) trait Applied: Send + Sync + 'static {
     fn audit_continues(&self, signed: Option<&Checkpoint>, next: &Checkpoint) -> Result<bool>;
     fn paths_of(&self, inodes: &[InodeId]) -> Result<Vec<Option<Vec<u8>>>>;
     fn data_owners(&self, data: &[DataId]) -> Result<Vec<Option<InodeId>>>;
-    fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>>;
+    fn layouts_of(&self, inodes: &[InodeId]) -> Result<Vec<(DataId, dfs_common::Layout)>>;
     fn orphans(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<InodeId>>;
     fn counts(&self) -> Counts;
     fn health(&self) -> Result<HealthRow>;
@@ -360,8 +360,8 @@ impl<S: Store> Applied for State<S> {
         Ok(Self::data_owners(self, data)?)
     }
 
-    fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>> {
-        Ok(Self::data_of(self, inodes)?)
+    fn layouts_of(&self, inodes: &[InodeId]) -> Result<Vec<(DataId, dfs_common::Layout)>> {
+        Ok(Self::layouts_of(self, inodes)?)
     }
 
     fn orphans(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<InodeId>> {

@@ -29,6 +29,7 @@ use super::tasks::audit::{Checkpoints, RecordOpens, Refusals};
 use super::tasks::deaths::Deaths;
 use super::tasks::expire::Expire;
 use super::tasks::health::WatchHealth;
+use super::tasks::nodes::{Grow, Retire};
 use super::tasks::purge::Purge;
 use super::tasks::trash::EmptyTrash;
 use super::wants::{LockWants, Wants};
@@ -46,6 +47,7 @@ pub(super) struct Parts {
     pub(super) damage: Vec<MetaDamage>,
     pub(super) witness: Option<Arc<Witness>>,
     pub(super) key_reports: KeyReports,
+    pub(super) credentials: Option<std::path::PathBuf>,
 }
 
 /// Starts the background tasks and returns what requests need.
@@ -60,6 +62,8 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
         state: parts.state,
         routing: parts.routing,
         usage: usage_seen,
+        routes: super::routes::Routes::default(),
+        credentials: parts.credentials,
         caching: Caching::new(),
         silences: Silences::default(),
         wants: Wants::new(),
@@ -85,6 +89,8 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
     tasks::spawn(tasks, Purge, &shared, shutdown);
     tasks::spawn(tasks, EmptyTrash, &shared, shutdown);
     tasks::spawn(tasks, Deaths, &shared, shutdown);
+    tasks::spawn(tasks, Grow, &shared, shutdown);
+    tasks::spawn(tasks, Retire, &shared, shutdown);
     tasks::spawn(tasks, Refusals, &shared, shutdown);
     tasks::spawn(tasks, RecordOpens, &shared, shutdown);
     tasks::spawn(tasks, Checkpoints, &shared, shutdown);

@@ -50,6 +50,7 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::Trash { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
+            | MetaRequest::MovedServers
             | MetaRequest::KeyServers
             | MetaRequest::Tokens
             | MetaRequest::TokenKeys
@@ -136,7 +137,7 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             peer == NodeName::from(heartbeat.node),
             "the storage node it is about",
         ),
-        MetaRequest::KeyServers => ("find the key servers", true, "members"),
+        MetaRequest::KeyServers | MetaRequest::MovedServers => ("find the servers", true, "members"),
         MetaRequest::Tokens | MetaRequest::TokenKeys => (
             purpose(request),
             UserId::of(peer).is_some() || peer.role == Role::Admin,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use dfs_common::wire::lease::{
     Grant, LeaseKind, RecallQuestion, Recalls, WRITE_LEASES_TOGETHER, WriteGrant, WriteLeaseRequest,
 };
-use dfs_common::wire::meta::{ChangeRequest, LEADER_CONFIRMED_MS};
+use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{
     Attributes, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, StatFs,
 };
@@ -509,15 +509,11 @@ impl Shared {
                 () = tokio::time::sleep_until(until) => break,
             }
         }
-        // The answer renews leases. The session may have ended since the question came.
+        // The answer renews leases, so only a leader that has not been replaced may give it.
+        let confirmed = self.confirm_leadership().await;
+        // The session may have ended since the question came.
         self.check_session(session)?;
-        // Only a leader that has not been replaced may give it.
-        if !self
-            .consensus
-            .confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS))
-        {
-            return Err(RequestError::Unconfirmed.into());
-        }
+        confirmed?;
         self.leases(|table, now_ms| table.answer(now_ms, session))
     }
 

@@ -12,9 +12,9 @@ use dfs_net::Endpoint;
 use tokio::time::Instant;
 use tracing::info;
 
+use super::requester::Requester;
 use super::sessions::{self, Mount};
 use super::shared::{Shared, unexpected};
-use super::updates::Requester;
 
 /// Requests between two readings of the group's time. Heartbeats alone make 30 a second.
 const TIME_EVERY: u64 = 16;
@@ -48,6 +48,8 @@ pub(super) struct Gate {
     endpoint: Endpoint,
     /// The access epoch whose revocations the endpoint knows.
     epoch: AtomicU64,
+    /// The version of the routing table whose host names it knows.
+    routing: AtomicU64,
     requests: AtomicU64,
 }
 
@@ -56,6 +58,7 @@ impl Gate {
         Self {
             endpoint,
             epoch: AtomicU64::new(0),
+            routing: AtomicU64::new(0),
             requests: AtomicU64::new(0),
         }
     }
@@ -69,6 +72,12 @@ impl Gate {
             self.epoch.store(epoch.0, Ordering::Release);
         }
         let is_due = self.requests.fetch_add(1, Ordering::Relaxed).is_multiple_of(TIME_EVERY);
+        if is_due {
+            let table = shared.routing.borrow();
+            if self.routing.swap(table.version.0, Ordering::Relaxed) != table.version.0 {
+                self.endpoint.hear_reported_names(&table);
+            }
+        }
         // Only the leader knows the clocks of the others.
         if (is_due || self.endpoint.group_time().is_none()) && shared.leads() {
             self.endpoint.hear_time(shared.clock.command_time());

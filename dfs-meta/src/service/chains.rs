@@ -16,8 +16,8 @@ use tracing::{info, warn};
 
 use super::ask::Ask;
 use super::request_error::RequestError;
+use super::requester::Requester;
 use super::shared::{Shared, unexpected};
-use super::updates::Requester;
 
 /// Most runs of blocks that one chunk can have.
 const MAX_RUNS: usize = MAX_CHUNK_SIZE_BYTES as usize / BLOCK_SIZE_BYTES;
@@ -113,7 +113,7 @@ fn check_resync_source(
     member: StorageId,
 ) -> Result<()> {
     let routing = shared.routing.borrow();
-    if layout::chain_of(&routing, chunk).is_some_and(|right| right != chain) {
+    if layout::is_misplaced(&routing, chunk, chain) {
         return Err(RequestError::OtherChain { peer, chunk, chain }.into());
     }
     let is_resyncing = routing.chain(chain).is_some_and(|info| {

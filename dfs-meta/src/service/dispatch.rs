@@ -151,6 +151,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             after,
             limit,
         } => trash::list(shared, (session, top), after, limit).await,
+        MetaRequest::MovedServers => super::machines::moved(shared).map(MetaResponse::MovedServers),
         MetaRequest::KeyServers => shared.state.moved_key_servers().map(MetaResponse::KeyServers),
         // Every server answers these, whether it leads or not; see `answer`.
         MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {
@@ -172,7 +173,7 @@ async fn routing(shared: &Shared, known: RoutingVersion, wait: Duration) -> Resu
     tokio::select! {
         biased;
         found = newer => match found {
-            Ok(found) => Ok(MetaResponse::Routing(Some(found.as_ref().clone()))),
+            Ok(found) => Ok(MetaResponse::Routing(shared.routes.since(known, &found))),
             Err(_) => Err(not_leader()),
         },
         _ = leadership.wait_for(|now| !now.is_self) => Err(not_leader()),

@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::{ChangeRequest, HOLD_TAKEN_MS, LEADER_CONFIRMED_MS};
+use dfs_common::wire::meta::{ChangeRequest, HOLD_TAKEN_MS};
 use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead};
 use dfs_common::{Backoff, Hold, InodeId, Result, SessionId};
 use dfs_namespace::Obstacle;
@@ -120,13 +120,7 @@ impl Shared {
         }
         // "No" lets the holder rely on its hold for a while, so only a leader that has not been
         // replaced may answer that.
-        if self
-            .consensus
-            .confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS))
-        {
-            Ok(false)
-        } else {
-            Err(RequestError::Unconfirmed.into())
-        }
+        self.confirm_leadership().await?;
+        Ok(false)
     }
 }

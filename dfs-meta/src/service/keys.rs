@@ -17,7 +17,7 @@ use dfs_namespace::is_denial;
 use super::ask::Ask;
 use super::request_error::RequestError;
 use super::shared::{Applied, Shared};
-use super::{namespace, tokens};
+use super::{machines, namespace, tokens};
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -58,8 +58,15 @@ pub(super) async fn answer(
         KeyServerRequest::SetFloor { volume, .. } | KeyServerRequest::Issued { volume, .. } => Some(*volume),
         _ => None,
     };
+    let done = |()| KeyServerAnswer::Done;
     let command = match request {
         KeyServerRequest::Report(report) => return check_in(shared, server, *report, time).await,
+        KeyServerRequest::Census => return machines::census(shared).await.map(KeyServerAnswer::Census),
+        KeyServerRequest::MetaKey(to) => return machines::seal_key(shared, to).map(KeyServerAnswer::MetaKey),
+        KeyServerRequest::Succeed { server: name, place } => {
+            return machines::succeed(shared, server, (name, place), time).await.map(done);
+        }
+        KeyServerRequest::Retire(nodes) => return machines::retire(shared, server, nodes, time).await.map(done),
         KeyServerRequest::Ranges => {
             shared.consensus.read_barrier().await?;
             return shared.blocking(Applied::kek_ranges).await.map(KeyServerAnswer::Ranges);
@@ -179,6 +186,7 @@ async fn check_in(shared: &Shared, server: NodeName, mut said: CheckIn, time: Du
         meta,
         key_servers: shared.state.moved_key_servers()?,
         committed: shared.state.key_log()?,
+        names: machines::names(shared),
     }))
 }
 

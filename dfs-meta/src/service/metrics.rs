@@ -116,6 +116,11 @@ fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readin
     readings.set(Reading::Nodes, routing.nodes.len() as f64);
     readings.set(Reading::NodesDown, down.count() as f64);
 
+    let domains = dfs_chain::Domains::of(&routing);
+    let narrow = routing.chains.values().filter(|chain| domains.lacks(chain).is_some());
+    readings.set(Reading::ChainsNotSpread, narrow.count() as f64);
+    readings.set(Reading::Machines, domains.count(dfs_chain::DomainKind::Machine) as f64);
+    readings.set(Reading::RoundTripAllowed, f64::from(routing.timing.granted_ms) / 1e3);
     let conditions: Vec<_> = routing.chains.values().map(ChainInfo::condition).collect();
     let lacking = conditions
         .iter()

@@ -107,7 +107,7 @@ impl Shared {
         let chains: Option<BTreeSet<ChainId>> = {
             let routing = self.routing.borrow();
             let table = routing.tables.get(&growing.layout.table);
-            table.map(|table| table.chains.iter().copied().collect())
+            table.map(|table| growing.layout.chains(table).collect())
         };
         let Some(chains) = chains else {
             return Err(Remains::NoTable {

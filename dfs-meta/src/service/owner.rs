@@ -8,22 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::meta::{
-    Heartbeat, HeartbeatAnswer, KeepAlive, KeepAliveAnswer, LEADER_CONFIRMED_MS, MetaResponse,
-};
+use dfs_common::wire::meta::{Heartbeat, HeartbeatAnswer, KeepAlive, KeepAliveAnswer, MetaResponse};
 use dfs_common::wire::namespace::StatFs;
 use dfs_common::{
-    ChainId, Epoch, ErrorCode, InodeId, MemberState, NodeName, Reason, Rest, Result, RoutingTable, RoutingVersion,
-    StorageId,
+    ChainId, Epoch, ErrorCode, InodeId, MemberState, NodeName, Reason, Rest, Result, RoutingTable, StorageId,
 };
 use dfs_net::BoxFuture;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, info, warn};
+use tracing::{error, info, warn};
 
 use super::ask::{Ask, Purgeable};
-use super::leader::{Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Trusted, stat_fs};
+use super::clock::Moment;
+use super::leader::{Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Survey, Trusted, Weights, stat_fs};
 use super::shared::{Applied, Shared};
 use super::tasks::Task;
 use dfs_chain::complete_reports;
@@ -42,6 +40,19 @@ const PROPOSE_DEADLINE: Duration = Duration::from_secs(2);
 /// Ends of resyncs in one proposal. The death of a node is a single event, but resyncs end one
 /// chain at a time.
 const BATCH_MAX: usize = 1024;
+
+/// So many fit one command beside everything else.
+const RESTS_MAX: usize = 8_192;
+
+/// The owner pauses a millisecond for so many nodes between two decisions.
+const NODES_A_MS: u64 = 20;
+
+/// Time between two looks at locations, round trips and weights.
+const SURVEY_EVERY_MS: u64 = 250;
+
+/// Every node and mount hears of each rest, so rests wait a millisecond for so many chains. Until
+/// the end of a rest is known, writes only go to all members.
+const RESTING_CHAINS_A_MS: u64 = 32;
 
 type Proposal = BoxFuture<'static, Result<()>>;
 
@@ -96,6 +107,9 @@ struct Term {
     settled: BTreeSet<(ChainId, Epoch)>,
     /// Chains that came to rest or left it, for the next proposal. Bounded in the same way.
     rests: BTreeMap<(ChainId, Epoch), Rest>,
+    next_look: Moment,
+    next_survey: Moment,
+    next_rests: Moment,
     proposing: Option<Proposal>,
     /// Callers whose events are in the proposal in flight.
     waiting_replies: Vec<oneshot::Sender<Result<()>>>,
@@ -152,13 +166,19 @@ impl Task for Owner {
             // Before the answer: a request may arrive together with the news that this server
             // leads.
             follow(&mut term, now, &shared).await;
+            let table = Arc::clone(&shared.routing.borrow());
+            shared.routes.note(&table);
             if let Some(term) = &mut term {
                 if let Some(ask) = asked {
-                    let table = Arc::clone(&shared.routing.borrow());
                     term.answer(&shared, &table, ask);
-                    self.publish_usage(&term.leader, &table);
                 }
-                term.propose(&shared);
+                // Both look at every node, so they must not follow every heartbeat of many.
+                let now = shared.clock.now();
+                if now >= term.next_look {
+                    term.next_look = now.after_ms(table.nodes.len() as u64 / NODES_A_MS);
+                    self.publish_usage(&term.leader, &table);
+                    term.propose(&shared);
+                }
             }
         }
     }
@@ -166,12 +186,13 @@ impl Task for Owner {
 
 impl Owner {
     fn publish_usage(&self, leader: &Leader, routing: &RoutingTable) {
-        let known = leader
-            .leases
-            .reports()
-            .filter(|(node, _)| routing.nodes.contains_key(node))
-            .map(|(_, report)| (report.total_bytes, report.used_bytes));
-        let usage = stat_fs(known);
+        let usage = stat_fs(
+            routing,
+            leader
+                .leases
+                .disks()
+                .filter(|(node, _)| routing.nodes.contains_key(node)),
+        );
         self.usage.send_if_modified(|current| {
             let changed = *current != usage;
             *current = usage;
@@ -209,6 +230,8 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
             began: now,
             leases: Leases::new(now, &table),
             moves: Moves::new(now),
+            survey: Survey::default(),
+            weights: Weights::default(),
             sessions: Sessions::new(now, sessions.into_iter().map(|info| info.session)),
             fence: Fence::default(),
             trusted: Trusted::default(),
@@ -217,13 +240,16 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
         resyncs: Vec::new(),
         settled: BTreeSet::new(),
         rests: BTreeMap::new(),
+        next_look: now,
+        next_survey: now,
+        next_rests: now,
         proposing: None,
         waiting_replies: Vec::new(),
     });
 }
 
 impl Term {
-    fn answer(&mut self, shared: &Shared, routing: &RoutingTable, ask: Ask) {
+    fn answer(&mut self, shared: &Shared, routing: &Arc<RoutingTable>, ask: Ask) {
         let now = shared.clock.now();
         // A closed reply channel means that the caller has gone, which is harmless.
         match ask {
@@ -308,16 +334,19 @@ impl Term {
     fn keep_alive(
         &mut self,
         shared: &Shared,
-        routing: &RoutingTable,
+        routing: &Arc<RoutingTable>,
         client: NodeName,
         message: &KeepAlive,
     ) -> Result<KeepAliveAnswer> {
         let time = shared.clock.command_time();
         let answer = self.leader.sessions.keep_alive(shared.clock.now(), client, message);
+        self.leader
+            .survey
+            .note_link(shared.clock.now(), client, message.farthest);
         self.leader.sessions.read_clock(message.session, message.clock, time);
         Ok(KeepAliveAnswer {
             send_all: answer?,
-            routing: newer(routing, message.routing),
+            routing: shared.routes.since(message.routing, routing),
             time,
             keys: shared.state.key_announcement()?.revision,
             notices: shared.notices()?,
@@ -357,7 +386,7 @@ impl Term {
     fn heartbeat(
         &mut self,
         shared: &Shared,
-        routing: &RoutingTable,
+        routing: &Arc<RoutingTable>,
         heartbeat: &Heartbeat,
         reply: oneshot::Sender<MetaResponse>,
     ) {
@@ -368,9 +397,7 @@ impl Term {
             return;
         }
         let now = shared.clock.now();
-        let confirmed = shared
-            .consensus
-            .confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS));
+        let confirmed = is_confirmed(shared, routing);
         let quorum = if confirmed { Quorum::Confirms } else { Quorum::Silent };
         let lease = self.leader.leases.heartbeat(now, heartbeat, quorum, routing);
         if let Some(store) = self.leader.trusted.heard(now, heartbeat) {
@@ -379,13 +406,22 @@ impl Term {
         }
         self.note_complete(routing, heartbeat);
         self.leader.moves.heard(heartbeat);
+        let name = NodeName::from(heartbeat.node);
+        self.leader.survey.note_link(now, name, heartbeat.signs.farthest);
+        if let Some(machine) = &heartbeat.signs.machine {
+            self.leader.survey.note_machine(name, heartbeat.address.ip(), machine);
+        }
         // A faulty node gives up its store if the table shows that others have the data. So it must
         // not get an old table from a leader that no quorum has confirmed.
-        let table = newer(routing, heartbeat.routing).filter(|_| confirmed || heartbeat.fault.is_none());
+        let table = shared
+            .routes
+            .since(heartbeat.routing, routing)
+            .filter(|_| confirmed || heartbeat.fault.is_none());
         let _ = reply.send(MetaResponse::Heartbeat(HeartbeatAnswer {
             lease,
             stand_aside: self.leader.leases.aside(heartbeat.node).is_some(),
             routing: table,
+            timing: routing.timing,
             retire: self.leader.moves.retire(heartbeat.node),
             full: self.leader.leases.full(),
             sessions: self.leader.fence.heartbeat(heartbeat),
@@ -466,69 +502,52 @@ impl Term {
         if self.proposing.is_some() {
             return;
         }
+        let (now, table) = (shared.clock.now(), Arc::clone(&shared.routing.borrow()));
+        let mut events = Vec::new();
+        let is_survey_due = now >= self.next_survey;
+        if is_survey_due {
+            self.next_survey = now.after_ms(SURVEY_EVERY_MS);
+            super::surveying::gather(shared, &mut self.leader.survey, &table);
+            // This needs no confirmation, which a far quorum gives in time only afterwards.
+            events.extend(self.leader.survey.timing(now, table.timing));
+        }
         // A leader that gets no answers from the group may be cut off from storage nodes too. The
         // nodes that it misses may be well, and its proposal might still be committed later.
-        if !shared
-            .consensus
-            .confirmed_within(Duration::from_millis(LEADER_CONFIRMED_MS))
-        {
-            return;
+        if is_confirmed(shared, &table) && !self.leader.leases.stood_still(now) {
+            self.decide(now, &table, &mut events);
+            if is_survey_due {
+                events.extend(self.leader.weights.events(now, &table, self.leader.leases.disks()));
+            }
         }
-        let now = shared.clock.now();
-        if self.leader.leases.stood_still(now) {
-            return;
-        }
-        let table = Arc::clone(&shared.routing.borrow());
-        let mut events = self.leader.leases.events(now, &table);
-        let full = self.leader.leases.full();
-        events.extend(self.leader.moves.events(now, &table, &full));
-        for (event, reply) in self.resyncs.drain(..) {
-            events.push(event);
-            self.waiting_replies.push(reply);
-        }
-        let settled = std::mem::take(&mut self.settled);
-        events.extend(
-            settled
-                .into_iter()
-                .map(|(chain, epoch)| ClusterEvent::Settled { chain, epoch }),
-        );
-        let rests = std::mem::take(&mut self.rests);
-        events.extend(
-            rests
-                .into_iter()
-                .map(|((chain, epoch), rest)| ClusterEvent::Rest { chain, epoch, rest }),
-        );
         if events.is_empty() {
             return;
         }
         for event in &events {
-            match event {
-                ClusterEvent::NodeDown { node, .. } => {
-                    let aside = self.leader.leases.aside(*node);
-                    let reason = aside.unwrap_or("its process died, its lease ended, or it is faulty");
-                    warn!(%node, reason, "storage node is away");
-                }
-                ClusterEvent::NodeUp { node, address, .. } => info!(%node, %address, "storage node is there"),
-                ClusterEvent::Resynced { chain, node, .. } => info!(%node, %chain, "storage node is in sync again"),
-                ClusterEvent::Settled { chain, epoch } => {
-                    debug!(%chain, %epoch, "the chain's second member has caught up");
-                }
-                ClusterEvent::Rest { chain, rest, .. } => {
-                    debug!(%chain, rests = rest.is_resting(), "the chain has come to rest, or has left it");
-                }
-                ClusterEvent::Join { chain, node, .. } => info!(%node, %chain, "storage node joins a chain"),
-                ClusterEvent::Leave { chain, node, .. } => info!(%node, %chain, "storage node leaves a chain"),
-                ClusterEvent::Rotate { chain, .. } => {
-                    info!(%chain, "the chain's head becomes its tail, so that all nodes head equally many chains");
-                }
-                ClusterEvent::Renew { chain, .. } => info!(%chain, "nobody leaves the chain after all"),
-            }
+            super::surveying::log(event, &self.leader.leases);
         }
         let shared = Arc::clone(shared);
         self.proposing = Some(Box::pin(async move {
             shared.propose(CommandKind::Cluster(events), PROPOSE_DEADLINE).await?;
             Ok(())
         }));
+    }
+
+    fn decide(&mut self, now: Moment, table: &RoutingTable, events: &mut Vec<ClusterEvent>) {
+        // Before a node's registration, which may create the first chains.
+        events.extend(self.leader.survey.locations(table));
+        events.extend(self.leader.leases.events(now, table));
+        events.extend(self.leader.moves.events(now, table, &self.leader.leases.full()));
+        for (event, reply) in self.resyncs.drain(..) {
+            events.push(event);
+            self.waiting_replies.push(reply);
+        }
+        let settled = std::mem::take(&mut self.settled).into_iter();
+        events.extend(settled.map(|(chain, epoch)| ClusterEvent::Settled { chain, epoch }));
+        if now >= self.next_rests {
+            self.next_rests = now.after_ms(table.chains.len() as u64 / RESTING_CHAINS_A_MS);
+            let rests = std::iter::from_fn(|| self.rests.pop_first()).take(RESTS_MAX);
+            events.extend(rests.map(|((chain, epoch), rest)| ClusterEvent::Rest { chain, epoch, rest }));
+        }
     }
 
     fn proposed(&mut self, result: &Result<()>) {
@@ -542,6 +561,7 @@ impl Term {
     }
 }
 
-fn newer(routing: &RoutingTable, known: RoutingVersion) -> Option<RoutingTable> {
-    (routing.version > known).then(|| routing.clone())
+fn is_confirmed(shared: &Shared, routing: &RoutingTable) -> bool {
+    let within = Duration::from_millis(routing.timing.leader_confirmed_ms());
+    shared.consensus.confirmed_within(within)
 }

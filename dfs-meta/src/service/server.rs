@@ -190,12 +190,14 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         .map_err(|e| StartError::Network(e.into()))?;
     dfs_net::keep_renewed(&endpoint, &options.credentials, options.config.key_addresses());
 
+    endpoint.hear_names(&options.config.names);
     let room = Arc::new(Room::open(&options.data));
     let clocks: Arc<Mutex<Clocks>> = Arc::default();
     let clock = Arc::new(Clock::new(Arc::clone(&clocks)));
     let base = Base {
         cluster,
         me,
+        report: first_report(&options.config, &credentials),
         members,
         key,
         cipher_library: options.config.cipher_library,
@@ -223,6 +225,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
             damage: base.damage.lock().clone(),
             witness: Some(Arc::new(witness)),
             key_reports: KeyReports::new(&options.config),
+            credentials: Some(options.credentials.clone()),
         },
         &tasks,
         &stop,
@@ -250,6 +253,15 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         stop,
         _data: data,
     })
+}
+
+fn first_report(config: &ClusterConfig, credentials: &Credentials) -> ServiceReport {
+    ServiceReport {
+        // Nobody has to be told of old addresses in a file that corrects itself.
+        configured: config.meta_addresses().filter(|_| !config.follow_moves).collect(),
+        machine: Some(dfs_net::machine::report(config.node.as_ref(), credentials.issue())),
+        ..ServiceReport::default()
+    }
 }
 
 /// Measures the free space on the disk at regular intervals.
@@ -287,6 +299,7 @@ fn identify(options: &MetaOptions, credentials: &Credentials) -> Result<MetaId, 
 struct Base {
     cluster: ClusterId,
     me: MetaId,
+    report: ServiceReport,
     members: BTreeMap<MetaId, SocketAddr>,
     key: MetaKey,
     cipher_library: CipherLibrary,
@@ -311,10 +324,7 @@ impl Base {
         let mut attempt = 1;
         loop {
             let state = Arc::new(self.open_state(data).await?);
-            let service_report = Arc::new(Mutex::new(ServiceReport {
-                configured: self.members.clone(),
-                ..ServiceReport::default()
-            }));
+            let service_report = Arc::new(Mutex::new(self.report.clone()));
             let machine = Arc::new(Observed::new(
                 Arc::clone(&state),
                 Arc::clone(&self.clock),

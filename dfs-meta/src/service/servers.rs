@@ -10,13 +10,21 @@ use dfs_common::{CertificateIssue, ErrorCode, MetaId, MetaPlace, NodeName, Reaso
 use tokio::time::Instant;
 use tracing::info;
 
+use super::requester::Requester;
 use super::shared::Shared;
 use super::status::ALIVE_WITHIN_MS;
-use super::updates::Requester;
 use dfs_namespace::command::CommandKind;
 
 /// How often the leader checks the reports of the other servers.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// What becomes of a replacement if the old machine still answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum IfRunning {
+    /// The successor is not ready, so the group would lose a member for nothing.
+    Refuse,
+    Replace,
+}
 
 /// Why a server is not moved.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +62,7 @@ pub(super) async fn move_server(
     shared: &Shared,
     by: Requester,
     (name, place): (NodeName, MetaPlace),
+    if_running: IfRunning,
     time: Duration,
 ) -> Result<MetaResponse> {
     info!(peer = %by.name, server = %name, ?place, "an administrator moves a server");
@@ -82,7 +91,7 @@ pub(super) async fn move_server(
             .iter()
             .map(|(id, &at)| (NodeName::new(Role::Keys, id.0), at));
         dfs_chain::check_place(&routing, name, place, taken)?;
-        if place.issue > issue.unwrap_or_default() && runs(shared, name) {
+        if place.issue > issue.unwrap_or_default() && if_running == IfRunning::Refuse && runs(shared, name) {
             return Err(Refusal::Runs(name).into());
         }
     }

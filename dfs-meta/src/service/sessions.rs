@@ -5,15 +5,15 @@ use std::time::Duration;
 use dfs_common::wire::meta::{KeepAlive, MetaResponse, SESSION_LEASE_MS};
 use dfs_common::wire::observe::MountReport;
 use dfs_common::{InodeId, NodeName, Result, SessionId, UserId};
+use dfs_common::{Token, TokenId};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
 use tracing::info;
 
 use super::ask::Ask;
 use super::request_error::RequestError;
+use super::requester::Requester;
 use super::shared::{Shared, unexpected};
-use super::tokens;
-use super::updates::Requester;
 
 /// Longest session label.
 pub(super) const LABEL_MAX_BYTES: usize = 1024;
@@ -23,14 +23,10 @@ pub(super) async fn open(
     shared: &Shared,
     by: Requester,
     label: String,
-    token: Option<String>,
+    token: Option<(TokenId, Token)>,
     time: Duration,
 ) -> Result<MetaResponse> {
     let peer = by.name;
-    let token = match token {
-        Some(text) => Some(tokens::shown(shared, peer, &text).await?),
-        None => None,
-    };
     if label.len() > LABEL_MAX_BYTES {
         return Err(RequestError::TooLong {
             what: "a session label",

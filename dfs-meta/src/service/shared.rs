@@ -64,6 +64,9 @@ pub(super) struct Shared {
     /// The routing table as last applied here, with the addresses of the metadata servers.
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
     pub(super) usage: watch::Receiver<StatFs>,
+    pub(super) routes: super::routes::Routes,
+    /// Where this server has `meta.key`.
+    pub(super) credentials: Option<std::path::PathBuf>,
     pub(super) caching: Caching,
     pub(super) silences: Silences,
     pub(super) denials: Denials,
@@ -163,4 +166,17 @@ pub(super) fn not_leader() -> Error {
 
 pub(super) fn unexpected(outcome: &Outcome) -> Error {
     RequestError::OtherOutcome(outcome).into()
+}
+
+impl Shared {
+    /// Succeeds if a quorum has confirmed this leader so lately that no other can have been
+    /// elected. Between far servers no answer is that fresh, so the quorum is asked.
+    pub(super) async fn confirm_leadership(&self) -> Result<()> {
+        let is_far = self.routing.borrow().timing.granted_ms > 0;
+        let within = Duration::from_millis(dfs_common::timing::LEADER_CONFIRMED_MS);
+        if self.consensus.confirmed_within(within) || (is_far && self.consensus.read_barrier().await.is_ok()) {
+            return Ok(());
+        }
+        Err(super::request_error::RequestError::Unconfirmed.into())
+    }
 }

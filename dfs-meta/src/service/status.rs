@@ -114,7 +114,7 @@ fn old_addresses(
 fn old_addresses_of_key_servers(shared: &Shared, keys: &KeyStatus, routing: &RoutingTable) -> Result<Vec<OldAddress>> {
     let moved = shared.state.moved_key_servers()?;
     let mut found = Vec::new();
-    for (whose, last) in &keys.recent {
+    for (whose, last) in keys.recent.iter().filter(|(_, last)| !last.check_in.follows_moves) {
         for (name, address) in &last.check_in.configured {
             let (server, role) = (MetaId(name.number), name.role);
             let present = match role {
@@ -253,6 +253,7 @@ pub(super) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         locked_out: BTreeMap::new(),
         unconfirmed: Vec::new(),
         short_trail: short_trail(shared)?,
+        slow_links: soft.slow_links,
         expiring: shared.expiring.lock().list(shared.clock.command_time()),
         cluster: shared.cluster,
         leader: engine.leadership.leader,

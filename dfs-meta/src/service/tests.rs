@@ -237,6 +237,7 @@ impl World {
             storage: Arc::clone(&chains) as Arc<dyn StorageCaller>,
             damage: Vec::new(),
             witness: None,
+            credentials: None,
             key_reports: super::key_reports::KeyReports::default(),
         };
         let shared = assemble(parts, &tasks, &shutdown);
@@ -424,6 +425,7 @@ impl World {
             report,
             clock: dfs_net::wall_clock(),
             keys: dfs_common::KeyRevision(0),
+            farthest: None,
         });
         match self.call(CLIENT, request).await {
             MetaResponse::KeepAlive(answer) => answer.send_all,

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::request_error::RequestError;
+use super::requester::Requester;
 use super::shared::{Shared, unexpected};
-use super::updates::Requester;
 use super::users;
 use dfs_common::wire::meta::MetaResponse;
 

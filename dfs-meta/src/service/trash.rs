@@ -8,8 +8,8 @@ use dfs_namespace::command::CommandKind;
 use tracing::info;
 
 use super::request_error::RequestError;
+use super::requester::Requester;
 use super::shared::Shared;
-use super::updates::Requester;
 
 /// Entries of the trash in one request or answer.
 const TRASH_PAGE_MAX: u32 = 512;

@@ -4,30 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::meta::{MetaResponse, Once, Update, UpdateId};
+use dfs_common::wire::meta::{MetaResponse, Once, Update};
 use dfs_common::{NodeName, Result};
 use dfs_namespace::command::{CommandKind, HealthCommand, KeyCommand};
 use tracing::info;
 
+use super::requester::Requester;
 use super::shared::Shared;
 use super::{certificates, chains, conflicts, servers, sessions, tokens, trash, users, volumes};
-
-/// The sender of a request, and the id that all its copies have.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Requester {
-    pub(super) name: NodeName,
-    pub(super) id: UpdateId,
-}
-
-impl Requester {
-    pub(super) fn once(self, command: CommandKind) -> CommandKind {
-        CommandKind::Once {
-            id: self.id,
-            asker: self.name,
-            command: Box::new(command),
-        }
-    }
-}
 
 pub(super) async fn answer(
     shared: &Arc<Shared>,
@@ -37,11 +21,19 @@ pub(super) async fn answer(
 ) -> Result<MetaResponse> {
     let by = Requester { name: peer, id };
     let command = match what {
-        Update::OpenSession { label, token } => return sessions::open(shared, by, label, token, time).await,
+        Update::OpenSession { label, token } => {
+            let token = match token {
+                Some(text) => Some(tokens::shown(shared, peer, &text).await?),
+                None => None,
+            };
+            return sessions::open(shared, by, label, token, time).await;
+        }
         Update::Allow(request) => return volumes::allow(shared, by, request, time).await,
         Update::IssueToken { request, within } => return tokens::issue(shared, by, request, within, time).await,
         Update::RevokeToken(token) => return tokens::revoke(shared, by, token, time).await,
-        Update::MoveServer { server, place } => return servers::move_server(shared, by, (server, place), time).await,
+        Update::MoveServer { server, place } => {
+            return servers::move_server(shared, by, (server, place), servers::IfRunning::Refuse, time).await;
+        }
         Update::EvictSession(session) => return sessions::evict(shared, by, session, time).await,
         Update::SetVolume { directory, change } => return volumes::set(shared, by, (directory, change), time).await,
         Update::ChangePrincipals(change) => return users::change(shared, by, change, time).await,

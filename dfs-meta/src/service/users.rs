@@ -16,9 +16,9 @@ use tracing::info;
 
 use super::caching::check_count;
 use super::request_error::RequestError;
+use super::requester::Requester;
 use super::sessions::{self, Mount};
 use super::shared::{Applied, Shared, unexpected};
-use super::updates::Requester;
 use super::volumes;
 
 /// How long the checks of one request run before other tasks get the thread. One check may climb a

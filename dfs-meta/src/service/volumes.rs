@@ -10,8 +10,8 @@ use dfs_namespace::command::{CommandKind, Open, Outcome};
 use tokio::time::Instant;
 use tracing::info;
 
+use super::requester::Requester;
 use super::shared::{Applied, Shared, unexpected};
-use super::updates::Requester;
 
 /// Removed files count until their chunks are gone. A creation that finds a volume full waits for
 /// that.

@@ -119,7 +119,7 @@ impl Service for Requests {
             }
             span.end(error);
             Ok(Outgoing {
-                header: codec::encode(&answer)?,
+                header: codec::encode_within::<{ dfs_common::units::MAX_ANSWER_SIZE_BYTES }, _>(&answer)?,
                 payload: Vec::new(),
             })
         }

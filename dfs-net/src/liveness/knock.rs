@@ -1,7 +1,7 @@
 //! Finds out from the other host's kernel whether any process listens at an address.
 
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use dfs_common::Backoff;
@@ -42,11 +42,7 @@ enum Answer {
 }
 
 async fn knock(address: SocketAddr) -> std::io::Result<Answer> {
-    let any: SocketAddr = match address {
-        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
-        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
-    };
-    let socket = UdpSocket::bind(any).await?;
+    let socket = UdpSocket::bind(crate::transport::any_address_like(address)).await?;
     // Only a connected socket receives the port errors that the other kernel returns.
     socket.connect(address).await?;
     let end = Instant::now() + SILENCE;

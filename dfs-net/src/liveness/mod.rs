@@ -63,7 +63,7 @@ enum Held {
 }
 
 async fn hold(there: &There, me: NodeName, key: &WatchKey) -> Held {
-    let Ok(Ok(mut stream)) = timeout(GREETING_TIMEOUT, TcpStream::connect(there.address)).await else {
+    let Ok(Ok(mut stream)) = timeout(GREETING_TIMEOUT, TcpStream::connect(there.address())).await else {
         return Held::Nobody;
     };
     keep_alive(&stream);
@@ -86,10 +86,10 @@ pub(crate) async fn death(there: &There, me: NodeName, met: Introduction) {
         if matches!(held, Held::For(lasted) if lasted >= SHORT_LIVED) {
             pauses.reset();
         }
-        if is_deserted(there.address).await {
+        if is_deserted(there.address()).await {
             return;
         }
-        if matches!(held, Held::Stranger) && there.meet().await.is_ok_and(|now| now.process != met.process) {
+        if matches!(held, Held::Stranger) && there.meet().await.is_ok_and(|(now, _)| now.process != met.process) {
             return;
         }
         sleep(pauses.next_pause()).await;
@@ -100,13 +100,13 @@ pub(crate) async fn death(there: &There, me: NodeName, met: Introduction) {
 /// `expected` is there.
 pub(crate) async fn death_of(there: &There, me: NodeName, expected: Option<Incarnation>) {
     let mut pauses = MEET_PAUSES;
-    let met = loop {
+    let (met, address) = loop {
         match there.meet().await {
             Ok(met) => break met,
             Err(_) => sleep(pauses.next_pause()).await,
         }
     };
     if expected.is_none_or(|expected| expected == met.process) {
-        death(there, me, met).await;
+        death(&there.pinned(address), me, met).await;
     }
 }

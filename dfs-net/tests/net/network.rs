@@ -126,14 +126,16 @@ async fn a_thousand_requests_at_once_and_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_closes_a_connection_that_it_does_not_use_and_no_other() {
+async fn clients_and_storage_nodes_close_connections_that_they_do_not_use() {
     let ca = authority(1);
     let (server, _) = server(&ca).await;
     let idle = endpoint(&ca, Role::Client, 7).await;
     let waiting = endpoint(&ca, Role::Client, 8).await;
     let storage = endpoint(&ca, Role::Storage, 1).await;
-    let [idle, waiting, storage] = [&idle, &waiting, &storage].map(|from| from.peer(META_1, server.local_address()));
-    for peer in [&idle, &storage] {
+    let keys = endpoint(&ca, Role::Keys, 1).await;
+    let [idle, waiting, storage, keys] =
+        [&idle, &waiting, &storage, &keys].map(|from| from.peer(META_1, server.local_address()));
+    for peer in [&idle, &storage, &keys] {
         let answer = peer.call::<_, String>(Lane::Control, &"word", &[], 5 * SECOND).await;
         answer.unwrap();
     }
@@ -141,7 +143,7 @@ async fn a_client_closes_a_connection_that_it_does_not_use_and_no_other() {
         .call::<_, String>(Lane::Control, &"hang", &[], 12 * SECOND)
         .await;
     assert!(matches!(answer, Err(NetError::Timeout { .. })), "{answer:?}");
-    assert!(!idle.is_connected() && storage.is_connected());
+    assert!(!idle.is_connected() && !storage.is_connected() && keys.is_connected());
     let answer = idle.call::<_, String>(Lane::Control, &"word", &[], 5 * SECOND).await;
     assert_eq!(answer.unwrap().0, "word from client-7");
 }

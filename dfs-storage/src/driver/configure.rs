@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use dfs_common::planted::{self, Bug};
+use dfs_common::wire::routing::RoutingUpdate;
 use dfs_common::{ChainId, ChainInfo, MemberState, RoutingTable};
 use dfs_replica::{Input, Member};
 
@@ -15,6 +16,13 @@ use super::state::Driver;
 const FORGET_STEP: usize = 64;
 
 impl<C> Driver<C> {
+    /// [`Self::learn`] for the differences that the leader sends.
+    pub fn update<S: Shell<Caller = C>>(&self, shell: &S, update: &RoutingUpdate) {
+        if let Some(table) = update.applied_to(&self.routing()) {
+            self.learn(shell, &table);
+        }
+    }
+
     /// Puts a routing table into effect.
     ///
     /// Only a table that lists this start of the process gives it a role. An older table may list

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+
 use std::sync::atomic::Ordering;
 
 use dfs_common::MetaId;
 use dfs_common::planted::{self, Bug};
-use dfs_common::wire::meta::{HEARD_WITHIN_MS, Heartbeat, HeartbeatAnswer, Signs};
+use dfs_common::wire::meta::{Heartbeat, HeartbeatAnswer, Signs};
 use dfs_replica::Reports;
 
 use super::shell::Shell;
@@ -40,8 +40,8 @@ impl<C> Driver<C> {
         let table = self.routing();
         let resyncs = self.chains().iter().filter_map(|chain| chain.progress()).collect();
         let mut reports = Reports::default();
-        for config in table.chains.values() {
-            if let Some(chain) = self.chain(config.id) {
+        for chain in self.chains() {
+            if let Some(config) = table.chain(chain.id()) {
                 chain.report(config, sent_ms, &mut reports);
             }
         }
@@ -76,8 +76,8 @@ impl<C> Driver<C> {
         // The table comes before the lease: a node that was cut off for the length of a lease has
         // been replaced, and must know that before it serves again. The answer contains the table
         // whenever the heartbeat's version is out of date.
-        if let Some(table) = answer.routing {
-            self.learn(shell, &Arc::new(table));
+        if let Some(update) = &answer.routing {
+            self.update(shell, update);
         }
         *self.full.write() = answer.full;
         // The sessions come before the lease too: a node that serves must know whom to refuse.
@@ -94,13 +94,14 @@ impl<C> Driver<C> {
         }
         if answer.lease {
             let late = planted::is(Bug::LeaseFromAnswer);
-            self.lease.renew(if late { shell.now_ms() } else { beat.sent_ms });
+            self.lease
+                .renew(if late { shell.now_ms() } else { beat.sent_ms }, answer.timing);
         } else if answer.stand_aside {
             if self.lease.stand_aside(shell.now_ms()) {
                 tracing::warn!("asked to stand aside for a while; `dfs health` says why");
                 shell.beat_now();
             }
-        } else if beat.unanswered_ms > HEARD_WITHIN_MS {
+        } else if beat.unanswered_ms > answer.timing.heard_within_ms() {
             // The leader grants no lease to a node that receives no answers. The next heartbeat
             // shows that this node does.
             shell.beat_now();

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use dfs_common::wire::storage::StorageRequest;
-use dfs_common::{AccessKey, Capability, CutEpoch, DataId, ErrorCode, Reason, Result, SessionId, UserId};
+use dfs_common::{AccessKey, Capability, ChainTableId, CutEpoch, DataId, ErrorCode, Reason, Result, SessionId, UserId};
 use lru::LruCache;
 use parking_lot::Mutex;
 
@@ -130,6 +130,11 @@ impl Capabilities {
         Ok(())
     }
 
+    /// The table of the file whose capability the user has presented.
+    pub(crate) fn table_of(&self, user: UserId, data: DataId) -> Option<ChainTableId> {
+        Some(self.0.lock().peek(&(user, data))?.values().next()?.table)
+    }
+
     /// Checks a user's request.
     ///
     /// # Errors
@@ -208,8 +213,18 @@ mod tests {
             checked.err().map(|error| error.code)
         };
         assert_eq!(code(ALICE, &read(9, 5)), Some(ErrorCode::NoCapability));
-        let reads = key(3).grant(ALICE, SessionId(5), (DataId::numbered(9), CutEpoch(1)), (true, false));
-        let writes = key(3).grant(ALICE, SessionId(5), (DataId::numbered(10), CutEpoch(1)), (false, true));
+        let reads = key(3).grant(
+            ALICE,
+            SessionId(5),
+            (DataId::numbered(9), CutEpoch(1), ChainTableId(1)),
+            (true, false),
+        );
+        let writes = key(3).grant(
+            ALICE,
+            SessionId(5),
+            (DataId::numbered(10), CutEpoch(1), ChainTableId(1)),
+            (false, true),
+        );
         known.present(Some(key(3)), ALICE, &[reads, writes]).unwrap();
         assert_eq!(code(ALICE, &read(9, 5)), None);
         assert_eq!(code(ALICE, &read(10, 5)), None, "to complete a block");
@@ -243,7 +258,12 @@ mod tests {
     #[test]
     fn capabilities_end_with_their_epoch_and_cannot_be_made_up() {
         let known = Capabilities::default();
-        let capability = key(3).grant(ALICE, SessionId(5), (DataId::numbered(9), CutEpoch::NONE), (true, true));
+        let capability = key(3).grant(
+            ALICE,
+            SessionId(5),
+            (DataId::numbered(9), CutEpoch::NONE, ChainTableId(1)),
+            (true, true),
+        );
         assert!(known.present(Some(key(3)), BOB, &[capability]).is_err());
         assert!(known.present(None, ALICE, &[capability]).is_err());
         known.present(Some(key(3)), ALICE, &[capability]).unwrap();
@@ -258,7 +278,7 @@ mod tests {
     fn an_old_session_stays_when_many_new_ones_use_the_file() {
         let known = Capabilities::default();
         let grant = |epoch, session| {
-            let of = (DataId::numbered(9), CutEpoch::NONE);
+            let of = (DataId::numbered(9), CutEpoch::NONE, ChainTableId(1));
             key(epoch).grant(ALICE, SessionId(session), of, (true, true))
         };
         for session in 5..200 {

@@ -40,7 +40,7 @@ mod tests {
     fn a_lease_runs_out_while_the_machine_is_suspended() {
         thread_local!(static NOW: Cell<Duration> = const { Cell::new(Duration::from_secs(90)) });
         let (clock, lease) = (Clock::with_clock(|| BootInstant::at(NOW.get())), Lease::default());
-        lease.renew(clock.now_ms());
+        lease.renew(clock.now_ms(), dfs_common::Timing::default());
         NOW.set(NOW.get() + Duration::from_millis(SELF_FENCE_MS));
         assert!(lease.is_good_at(clock.now_ms()));
         NOW.set(NOW.get() + Duration::from_mins(10));

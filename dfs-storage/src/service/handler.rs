@@ -129,15 +129,21 @@ fn check_predecessor(node: &Node, from: StorageId, chain: ChainId) -> Result<()>
 /// later refuse changes that come through the right chain, which is a fault of this node.
 fn check_chain(node: &Node, client: NodeName, request: &MutateRequest) -> Result<()> {
     let (chunk, chain) = (request.chunk, request.chain);
-    match layout::chain_of(&node.routing(), chunk) {
-        Some(right) if right != chain => Err(RequestError::OtherChain {
+    let routing = node.routing();
+    // Hosts are trusted to name the table of the file.
+    let permitted = UserId::of(client).and_then(|user| node.capabilities.table_of(user, chunk.data));
+    let is_other_table = permitted
+        .zip(routing.table_of(chain))
+        .is_some_and(|(permitted, table)| permitted != table.id);
+    if is_other_table || layout::is_misplaced(&routing, chunk, chain) {
+        return Err(RequestError::OtherChain {
             chunk,
             chain,
             from: client,
         }
-        .into()),
-        _ => Ok(()),
+        .into());
     }
+    Ok(())
 }
 
 /// Checks that this node does not have the chunk for another chain.

@@ -1,7 +1,7 @@
 //! Keeps contact with the metadata group: heartbeats renew the lease, and a waiting request brings
 //! each new routing table at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -10,8 +10,9 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::meta::{DamageCount, HEARTBEAT_MS, MetaRequest, MetaResponse, Signs};
 use dfs_common::wire::storage::StorageRequest;
-use dfs_common::{Incarnation, StorageId};
+use dfs_common::{Incarnation, RoutingTable, RoutingVersion, StorageId};
 use dfs_net::group::watch_routing;
+use dfs_net::names;
 use tokio::time::Instant;
 
 use super::node::Node;
@@ -28,6 +29,12 @@ const MAX_HEARTBEATS: usize = 4;
 /// questions to it may be in flight.
 const QUESTION_DEADLINE: Duration = Duration::from_secs(1);
 const MAX_QUESTIONS: usize = 10;
+
+/// Neighbours that are asked although they owe no answer. A node may have hundreds.
+const ALWAYS_ASKED: usize = 4;
+
+/// Between two questions for this node's own host name.
+const RESOLVE_EVERY: Duration = Duration::from_secs(5);
 
 /// Pause between two reports of refused requests.
 const REFUSALS_EVERY: Duration = Duration::from_secs(1);
@@ -90,10 +97,12 @@ fn observe(node: &Node) -> Observed {
         short: node.store.shortage(),
         port_taken: node.network.is_port_taken(),
         panics: dfs_tasks::recent(),
+        machine: node.network.machine.clone(),
+        farthest: node.network.farthest(),
         ..Signs::default()
     };
     Observed {
-        address: node.advertised,
+        address: *node.advertised.lock(),
         configured: node.network.configured(),
         signs,
     }
@@ -113,26 +122,73 @@ pub(crate) async fn refusals(node: Arc<Node>) {
     node.stopping.run_until_cancelled(work).await;
 }
 
-/// Regularly asks each member of this node's chains for a sign of life. A broken link between two
-/// nodes shows nowhere else, since both may still reach the metadata group.
+/// Advertises the address that the node's host name has, for as long as it runs.
+pub(crate) async fn follow_name(node: Arc<Node>, host: String) {
+    let mut is_logged = false;
+    while node
+        .stopping
+        .run_until_cancelled(tokio::time::sleep(RESOLVE_EVERY))
+        .await
+        .is_some()
+    {
+        let (present, name) = (*node.advertised.lock(), host.clone());
+        let resolving = tokio::task::spawn_blocking(move || names::resolve(&name, present.port()));
+        match node.stopping.run_until_cancelled(resolving).await {
+            Some(Ok(Ok(found))) => {
+                is_logged = false;
+                if let Some(next) = names::choose(&found, Some(present.ip())).filter(|_| !found.contains(&present)) {
+                    tracing::info!("{host} has the address {next} now, which this node advertises");
+                    *node.advertised.lock() = next;
+                }
+            }
+            Some(Ok(Err(error))) if !std::mem::replace(&mut is_logged, true) => {
+                tracing::warn!(%error, "{host}, the name of this node, does not resolve; {present} stays in use");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The other members of this node's chains, beginning with the next by number.
+fn neighbours_in(table: &RoutingTable, me: StorageId) -> Vec<(StorageId, Incarnation)> {
+    let chains = table.chains.values().filter(|chain| chain.state_of(me).is_some());
+    let members: BTreeSet<_> = chains
+        .flat_map(|chain| &chain.members)
+        .map(|member| member.node)
+        .collect();
+    let others = members
+        .range(me..)
+        .chain(members.range(..me))
+        .filter(|&&other| other != me);
+    others
+        .filter_map(|&other| Some((other, table.nodes.get(&other)?.incarnation)))
+        .collect()
+}
+
+/// Regularly asks members of this node's chains for a sign of life: a few always, and the others
+/// while they owe an answer. A broken link between two nodes shows nowhere else, since both may
+/// still reach the metadata group.
 pub(crate) async fn neighbours(node: Arc<Node>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     let mut under_way: BTreeMap<(StorageId, Incarnation), Arc<AtomicUsize>> = BTreeMap::new();
+    let mut all = (RoutingVersion(0), Vec::new());
     loop {
         tokio::select! {
             () = node.stopping.cancelled() => return,
             _ = ticks.tick() => {}
         }
         let table = node.routing();
-        let neighbours: BTreeMap<StorageId, Incarnation> = table
-            .chains
-            .values()
-            .filter(|chain| chain.state_of(node.id).is_some())
-            .flat_map(|chain| chain.members.iter().map(|member| member.node))
-            .filter(|&other| other != node.id)
-            .filter_map(|other| Some((other, table.nodes.get(&other)?.incarnation)))
-            .collect();
+        if all.0 != table.version {
+            all = (table.version, neighbours_in(&table, node.id));
+        }
+        let overdue = node.network.overdue(Duration::from_millis(HEARTBEAT_MS / 2));
+        let asked = all
+            .1
+            .iter()
+            .enumerate()
+            .filter(|(at, (other, _))| *at < ALWAYS_ASKED || overdue.contains(other));
+        let neighbours: BTreeMap<StorageId, Incarnation> = asked.map(|(_, &neighbour)| neighbour).collect();
         node.neighbours
             .lock()
             .ask(node.clock.now_ms(), &neighbours, HEARTBEAT_MS);
@@ -174,7 +230,7 @@ async fn fetch_routing(node: &Arc<Node>, wait_ms: u32) -> Option<Instant> {
     };
     let request = MetaRequest::Routing { known, wait_ms };
     match node.network.meta(&request, deadline).await {
-        Ok(MetaResponse::Routing(Some(table))) => node.driver.learn(node, &Arc::new(table)),
+        Ok(MetaResponse::Routing(Some(update))) => node.driver.update(node, &update),
         Ok(MetaResponse::Routing(None)) => {}
         Ok(_) | Err(_) => return Some(Instant::now() + RETRY),
     }

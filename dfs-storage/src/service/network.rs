@@ -1,19 +1,23 @@
 //! Sends this node's requests: to other storage nodes by their number, and to whichever metadata
 //! server leads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use dfs_common::config::ClusterConfig;
+use dfs_common::location::MachineReport;
+use dfs_common::timing::Link;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, StorageId};
+use dfs_common::{CertificateIssue, Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, StorageId};
 use dfs_net::BoxFuture;
 use dfs_net::group::{Hedged, Servers, hedge};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 pub(crate) type Answering<'a, T> = BoxFuture<'a, Result<T>>;
 
@@ -41,6 +45,16 @@ pub(crate) trait Transport: Send + Sync + std::fmt::Debug {
     /// process dies.
     fn is_port_taken(&self) -> bool {
         false
+    }
+
+    /// The server that is farthest away, unless all are near.
+    fn farthest(&self) -> Option<Link> {
+        None
+    }
+
+    /// The round trip to that server. Zero if it is near.
+    fn distance(&self, _to: NodeName, _address: SocketAddr) -> Duration {
+        Duration::ZERO
     }
 }
 
@@ -76,6 +90,9 @@ pub(crate) struct NodeNetwork {
     /// A server is in doubt if at the last request it did not answer, answered late, or was not the
     /// leader. Its address may then be out of date.
     meta: Mutex<Servers<bool>>,
+    /// Nodes that have not answered since they were called, and when that was.
+    awaited: Mutex<BTreeMap<StorageId, Instant>>,
+    pub(super) machine: Option<Arc<MachineReport>>,
 }
 
 impl NodeNetwork {
@@ -83,7 +100,33 @@ impl NodeNetwork {
         Self {
             transport,
             meta: Mutex::new(Servers::new(meta)),
+            awaited: Mutex::default(),
+            machine: None,
         }
+    }
+
+    /// The network of a server with this configuration.
+    pub(crate) fn of(transport: Arc<dyn Transport>, config: &ClusterConfig, issue: CertificateIssue) -> Self {
+        let mut network = Self::new(transport, config.meta_addresses().collect());
+        network.machine = Some(Arc::new(dfs_net::machine::report(config.node.as_ref(), issue)));
+        if config.follow_moves {
+            network.meta.get_mut().forget_configured();
+        }
+        network
+    }
+
+    pub(crate) fn farthest(&self) -> Option<Link> {
+        self.transport.farthest()
+    }
+
+    /// The nodes that were called this long ago or longer, and have answered nothing since.
+    pub(crate) fn overdue(&self, time: Duration) -> BTreeSet<StorageId> {
+        let awaited = self.awaited.lock();
+        awaited
+            .iter()
+            .filter(|(_, since)| since.elapsed() >= time)
+            .map(|(&node, _)| node)
+            .collect()
     }
 
     /// Addresses of the metadata servers in the configuration.
@@ -107,9 +150,13 @@ impl NodeNetwork {
         let Some(address) = table.address(to) else {
             return Err(NetworkError::NoAddress(to).into());
         };
-        self.transport
+        self.awaited.lock().entry(to).or_insert_with(Instant::now);
+        let answer = self
+            .transport
             .storage(to.into(), address, lane, request, payload, deadline)
-            .await
+            .await?;
+        self.awaited.lock().remove(&to);
+        Ok(answer)
     }
 
     /// Sends a request to the leader. If the leader has changed, finds the new one by hints and by
@@ -141,10 +188,18 @@ impl NodeNetwork {
             }
             Err(last)
         };
-        tokio::time::timeout(deadline, attempts).await.unwrap_or_else(|_| {
-            let deadline_ms = deadline.as_millis();
-            Err(NetworkError::TimedOut { deadline_ms }.into())
-        })
+        // A redirection and a new connection take four round trips.
+        let (id, address) = {
+            let meta = self.meta.lock();
+            meta.get(meta.guess()).ok_or(NetworkError::NoServers)?.target()
+        };
+        let travel = 4 * self.transport.distance(id.into(), address);
+        tokio::time::timeout(deadline + travel, attempts)
+            .await
+            .unwrap_or_else(|_| {
+                let deadline_ms = deadline.as_millis();
+                Err(NetworkError::TimedOut { deadline_ms }.into())
+            })
     }
 
     fn server(&self, at: usize) -> (MetaId, SocketAddr) {

@@ -46,7 +46,7 @@ impl Drop for Waiting<'_> {
 pub(crate) struct Node {
     pub(crate) id: StorageId,
     pub(crate) incarnation: Incarnation,
-    pub(crate) advertised: SocketAddr,
+    pub(crate) advertised: Mutex<SocketAddr>,
     pub(crate) store: ChunkStore,
     pub(crate) network: NodeNetwork,
     pub(crate) syncer: Syncer,

@@ -93,6 +93,9 @@ impl Transport for QuicTransport {
             let (response, _) = peer
                 .call::<_, MetaResponse>(Lane::Control, request, &[], deadline)
                 .await?;
+            if let Some(table) = response.routing() {
+                self.endpoint.hear_reported_names(table);
+            }
             // Before the node takes the lease in it.
             if let MetaResponse::Heartbeat(answer) = &response {
                 self.endpoint.hear_time(answer.time);
@@ -103,6 +106,14 @@ impl Transport for QuicTransport {
             }
             Ok(response)
         })
+    }
+
+    fn farthest(&self) -> Option<dfs_common::timing::Link> {
+        self.endpoint.farthest()
+    }
+
+    fn distance(&self, to: NodeName, address: SocketAddr) -> Duration {
+        self.endpoint.peer(to, address).distance()
     }
 
     fn is_port_taken(&self) -> bool {

@@ -83,7 +83,7 @@ pub(super) async fn wait_for_verdict(
 
 /// The leader's answer to a node whose store is closed.
 enum Heard {
-    Table(RoutingTable),
+    Table(std::sync::Arc<RoutingTable>),
     Trusted,
     Nothing,
 }
@@ -108,7 +108,12 @@ async fn ask(network: &NodeNetwork, me: Me, reason: &str) -> Result<Heard> {
         signs: Signs::default(),
     });
     match network.meta(&heartbeat, ASK_DEADLINE).await? {
-        MetaResponse::Heartbeat(answer) => Ok(answer.routing.map_or(Heard::Nothing, Heard::Table)),
+        MetaResponse::Heartbeat(answer) => {
+            let table = answer
+                .routing
+                .and_then(|whole| whole.applied_to(&RoutingTable::default()));
+            Ok(table.map_or(Heard::Nothing, Heard::Table))
+        }
         MetaResponse::ReopenStore { store } if store == me.store => Ok(Heard::Trusted),
         MetaResponse::Failed(error) => Err(error),
         _ => Ok(Heard::Nothing),

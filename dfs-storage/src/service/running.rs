@@ -56,7 +56,7 @@ impl Running {
         let node = Arc::new(Node {
             id,
             incarnation: opened.incarnation,
-            advertised,
+            advertised: advertised.into(),
             store: opened.store,
             network,
             syncer,

@@ -72,10 +72,11 @@ impl StorageServer {
             .await
             .map_err(Error::from)?;
         dfs_net::keep_renewed(&endpoint, &options.credentials, options.config.key_addresses());
+        endpoint.hear_names(&options.config.names);
         let address = endpoint.local_address();
         let advertised = options.advertise.unwrap_or(address);
         let transport: Arc<dyn Transport> = Arc::new(QuicTransport::new(endpoint.clone()));
-        let network = || NodeNetwork::new(Arc::clone(&transport), options.config.meta_addresses().collect());
+        let network = || NodeNetwork::of(Arc::clone(&transport), &options.config, credentials.issue());
         let opened = match opening {
             Opening::Done(opened) => *opened,
             Opening::Condemned(held, reason) => {
@@ -94,6 +95,11 @@ impl StorageServer {
         let mut running = Running::start(opened, owner.id, advertised, network(), options.scrub_bytes_per_s)?;
         if options.capacity_bytes.is_none() {
             running.tasks.spawn(capacity::run(Arc::clone(&running.node), data));
+        }
+        if let Some(host) = options.config.node.as_ref().and_then(|node| node.host.clone()) {
+            running
+                .tasks
+                .spawn(super::membership::follow_name(Arc::clone(&running.node), host));
         }
         let service = Arc::new(StorageService {
             pacing: options.config.pacing(),

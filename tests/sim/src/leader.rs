@@ -60,7 +60,7 @@ impl World {
         self.group.moves.heard(heartbeat);
         let retire = self.group.moves.retire(heartbeat.node);
         self.group.reports.extend(complete_reports(&routing, heartbeat));
-        let table = (heartbeat.routing < routing.version).then(|| RoutingTable::clone(&routing));
+        let table = (heartbeat.routing < routing.version).then(|| RoutingTable::clone(&routing).into());
         if !self.lost(GROUP, node) {
             let delay = self.delay_ms();
             // Sessions are not simulated: the empty list admits every one.
@@ -69,6 +69,7 @@ impl World {
                 lease,
                 stand_aside: self.group.leases.aside(heartbeat.node).is_some(),
                 routing: table,
+                timing: routing.timing,
                 retire,
                 full,
                 sessions: (heartbeat.sessions != sessions.mark()).then_some(sessions),

@@ -46,6 +46,7 @@ mod outcome;
 mod process;
 mod random;
 mod run;
+pub mod scale;
 pub mod schedule;
 mod seams;
 pub mod shrink;

@@ -48,10 +48,17 @@ struct Options {
     /// Record the progress in this file after every 1,000 seeds, and continue from there
     #[arg(long, value_name = "FILE")]
     resume: Option<PathBuf>,
+    /// Instead of seeds: place and repair chains in this many racks of 20 nodes, and time the
+    /// leader
+    #[arg(long, value_name = "RACKS", value_parser = clap::value_parser!(u32).range(6..=80))]
+    scale: Option<u32>,
 }
 
 fn main() -> ExitCode {
     let options = Options::parse();
+    if let Some(racks) = options.scale {
+        return scale(racks);
+    }
     // A panic is reported as a violation, so its own message is suppressed.
     std::panic::set_hook(Box::new(|_| {}));
     if let Some(name) = &options.planted {
@@ -87,6 +94,40 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
+}
+
+fn scale(racks: u32) -> ExitCode {
+    let start = Instant::now();
+    let report = dfs_sim::scale::run(racks, &|| start.elapsed());
+    println!(
+        "{} nodes in {racks} racks, {} chains, a routing table of {} bytes",
+        report.nodes, report.chains, report.table_bytes
+    );
+    let [grown, repaired] = report.imbalance.map(|off| off * 100.0);
+    println!("largest deviation from a node's share: {grown:.1} %, and {repaired:.1} % after the repairs");
+    println!("chains that were ever twice in a rack: {}", report.twice_in_a_rack);
+    println!(
+        "the copies of a lost node came from {} nodes and went to {}\n",
+        report.repair.0, report.repair.1
+    );
+    println!(
+        "| while | seconds | cores for heartbeats | cores for decisions | longest decision, ms | MB/s in | MB/s out |"
+    );
+    println!("|---|---|---|---|---|---|---|");
+    for (name, cost) in &report.costs {
+        let seconds = cost.simulated_ms as f64 / 1e3;
+        let [heartbeats, decisions] = [cost.heartbeats, cost.decisions].map(|time| time.as_secs_f64() / seconds);
+        let [inward, outward] = [cost.bytes_in, cost.bytes_out].map(|bytes| bytes as f64 / 1e6 / seconds);
+        let longest = cost.longest_decision.as_millis();
+        println!(
+            "| {name} | {seconds:.0} | {heartbeats:.2} | {decisions:.2} | {longest} | {inward:.1} | {outward:.1} |"
+        );
+    }
+    if report.is_good() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 fn one(seed: u64, keep: Option<&[usize]>) -> ExitCode {

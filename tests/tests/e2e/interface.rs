@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 52] = [
+const HEALTHY: [(&str, &str); 54] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -40,6 +40,8 @@ const HEALTHY: [(&str, &str); 52] = [
     ("lease list", "mnt/files/text"),
     ("lock list", "mnt/files/text"),
     ("node list", ""),
+    ("machine list", ""),
+    ("machine ok-to-stop", "$(hostname)"),
     ("node ok-to-stop", "storage-1 storage-2"),
     ("node show", "storage-1"),
     ("plan", ""),

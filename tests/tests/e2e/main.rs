@@ -53,6 +53,7 @@ mod logs;
 mod lost_mounts;
 mod lost_power;
 mod lost_power_overwrites;
+mod machines;
 mod manual;
 mod mappings;
 mod members;

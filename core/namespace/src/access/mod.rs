@@ -360,6 +360,9 @@ pub(crate) fn explain<R: Rows + ?Sized>(checker: &Checker<'_, R>, inode: InodeId
     })
 }
 
+/// What a capability is bound to.
+type DataPlace = (DataId, CutEpoch, dfs_common::ChainTableId);
+
 /// Whether the user may read and write the data of a file, and the file's truncation epoch.
 ///
 /// # Errors
@@ -367,14 +370,14 @@ pub(crate) fn explain<R: Rows + ?Sized>(checker: &Checker<'_, R>, inode: InodeId
 pub(crate) fn data_rights<R: Rows + ?Sized>(
     checker: &Checker<'_, R>,
     inode: InodeId,
-) -> OpResult<((bool, bool), (DataId, CutEpoch))> {
+) -> OpResult<((bool, bool), DataPlace)> {
     checker.reach(inode)?;
     let row = checker.inode(inode)?;
-    let Body::Regular { data, cut, .. } = row.body else {
+    let Body::Regular { data, cut, layout, .. } = row.body else {
         return Err(crate::refusal::Refusal::NotRegular(inode).into());
     };
     match checker.data(inode, &row)? {
         (false, false) => Err(checker.denied("read or write", inode, Lack::Data)),
-        allowed => Ok((allowed, (data, cut))),
+        allowed => Ok((allowed, (data, cut, layout.table))),
     }
 }

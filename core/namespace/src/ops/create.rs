@@ -1,6 +1,7 @@
 //! Creates inodes: regular files, directories, symlinks and special files.
 
 use dfs_common::inode_rules::{MODE_BITS, check_symlink_target, first_links, inherited_by_directory, new_gid};
+use dfs_common::wire::namespace::NewData;
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, NewKey, NewMode, WrappedKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, ValidName, VersionVector, VolumeId};
 
@@ -194,9 +195,11 @@ fn regular<S: Rows + ?Sized>(
     volume: VolumeId,
     key: &NewKey,
 ) -> OpResult<Body> {
-    let Some(table) = tx.context.routing.default_table else {
-        return Err(Refusal::NoStorage.into());
+    let table = match key.data {
+        NewData::LikeInodeOn(table) => Some(table).filter(|table| tx.context.routing.tables.contains_key(table)),
+        NewData::LikeInode | NewData::OfSession(_) => tx.context.routing.default_table,
     };
+    let table = table.ok_or(Refusal::NoStorage)?;
     check_key(tx.rows, &key.wrapped, key.volume, volume)?;
     let data = data_ids::assign(tx, key.data, inode)?;
     Ok(Body::Regular {

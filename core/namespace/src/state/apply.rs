@@ -53,7 +53,7 @@ impl<S: Store> State<S> {
             batch.put(keys::COUNTERS.to_vec(), store::encode(&counters)?);
         }
         if let Some(table) = &changed_routing {
-            batch.put(keys::ROUTING.to_vec(), store::encode(table.as_ref())?);
+            super::routing_rows::change(&self.store, &mut batch, &routing, table)?;
         }
         batch.put(keys::POSITION.to_vec(), position.to_vec());
         self.commit(batch, counters, changed_routing)?;

@@ -45,7 +45,7 @@ impl<S: Store> Applier<'_, S> {
     }
 
     /// The table as a new version.
-    fn next_routing(&mut self) -> &mut RoutingTable {
+    pub(super) fn next_routing(&mut self) -> &mut RoutingTable {
         let table = self.routing.to_mut();
         table.version = table.version.next();
         table

@@ -76,11 +76,21 @@ impl<S: Store> State<S> {
 
     /// The data ids of those inodes that are regular files.
     pub fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>, StoreError> {
-        let data = |&inode| {
+        Ok(self.layouts_of(inodes)?.into_iter().map(|(data, _)| data).collect())
+    }
+
+    /// Like [`Self::data_of`], with the layouts.
+    pub fn layouts_of(&self, inodes: &[InodeId]) -> Result<Vec<(DataId, dfs_common::Layout)>, StoreError> {
+        let mut found = Vec::new();
+        for &inode in inodes {
             let _cache = self.cache.read();
-            data_ids::of_inode(&self.store, inode).transpose()
-        };
-        inodes.iter().filter_map(data).collect()
+            if let Some(crate::rows::Body::Regular { data, layout, .. }) =
+                crate::rows::InodeRow::get(&self.store, inode)?.map(|row| row.body)
+            {
+                found.push((data, layout));
+            }
+        }
+        Ok(found)
     }
 
     /// Reads one page of rows, so that commits wait for one page at most.

@@ -47,7 +47,10 @@ impl<S: Store> Applier<'_, S> {
             self.rows.put(keys::REVOKED.to_vec(), store::encode(&revoked)?);
         }
         let mut all = moved(&self.rows)?;
-        all.insert(server, place.address);
+        let has_moved = all.insert(server, place.address) != Some(place.address) || place.issue > before;
+        if has_moved && self.routing.locations.contains_key(&name) {
+            self.next_routing().locations.remove(&name);
+        }
         self.rows.put(keys::KEY_SERVERS.to_vec(), store::encode(&all)?);
         // That is how servers and mounts notice the change.
         raise_epoch(&mut self.counters);

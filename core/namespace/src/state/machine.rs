@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use dfs_audit::Head;
 use dfs_common::access::FIRST_USER;
+use dfs_common::wire::routing::Changes;
 use dfs_common::{AccessEpoch, ClusterId, InodeId, RoutingTable, SessionId, Timestamp, UserId, VolumeId};
 use parking_lot::{Mutex, RwLock};
 
+use super::routing_rows;
 use super::rows::{FORMAT_VERSION, FormatRow};
 use super::shadow::Shadow;
 use super::trail::Audit;
@@ -152,7 +154,7 @@ fn first_rows(cluster: ClusterId) -> Result<Batch, StoreError> {
     let mut batch = Batch::default();
     batch.put(keys::inode(InodeId::ROOT), root.encode()?);
     batch.put(keys::COUNTERS.to_vec(), store::encode(&counters)?);
-    batch.put(keys::ROUTING.to_vec(), store::encode(&RoutingTable::default())?);
+    routing_rows::write(&mut batch, &Changes::default(), &RoutingTable::default())?;
     batch.put(keys::audit_segment(0), Head::default().to_bytes());
     batch.put(keys::FORMAT.to_vec(), store::encode(&format)?);
     Ok(batch)
@@ -175,7 +177,7 @@ pub(super) fn load<S: Store>(rows: &S, cluster: ClusterId) -> Result<Cache, Stor
         });
     }
     Ok(Cache {
-        routing: Arc::new(store::get(rows, &keys::ROUTING)?.ok_or_else(|| missing("routing table"))?),
+        routing: Arc::new(routing_rows::read(rows)?.ok_or_else(|| missing("routing table"))?),
         counters: store::get(rows, &keys::COUNTERS)?.ok_or_else(|| missing("counters"))?,
         shadow: None,
     })

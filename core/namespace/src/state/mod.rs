@@ -28,6 +28,7 @@ mod principals;
 mod reads;
 mod refusal;
 mod revoked;
+mod routing_rows;
 mod rows;
 mod sessions;
 mod shadow;

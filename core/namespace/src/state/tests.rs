@@ -176,7 +176,7 @@ fn stores_that_are_not_ours_or_not_whole_are_refused() {
         open(store(b""), ClusterId([8; 16])),
         Err(StoreError::OtherCluster { .. })
     ));
-    for key in [keys::FORMAT, keys::COUNTERS, keys::ROUTING] {
+    for key in [keys::FORMAT, keys::COUNTERS, keys::ROUTING_HEAD] {
         assert!(matches!(open(store(&key), CLUSTER), Err(StoreError::Broken(_))));
     }
 }
@@ -295,7 +295,8 @@ fn golden_rows() {
 }
 
 /// Kind, length of the value, hash of key and value.
-const GOLDEN: [&str; 13] = [
+const GOLDEN: [&str; 14] = [
+    "R 97 cdbd36d17873866a",
     "b 8 c1b2b4c89c24b7eb",
     "d 21 c6cf1b6a6939b09a",
     "g 3010 88624ff2e2fdd0c6",
@@ -304,7 +305,7 @@ const GOLDEN: [&str; 13] = [
     "l 12 d046745c0b19986d",
     "m 20 91ff1479742de46d",
     "m 85 569c4ff6a0cf998a",
-    "m 818 6716f8d881541215",
+    "m 31 d5706312e75099e6",
     "o 9 894c985de35b5494",
     "r 8 fe752682ef0ed6c0",
     "s 49 f747438eaa8665e6",

@@ -6,7 +6,7 @@
 //! | `m` 0x00 | format version and cluster; written last, so a store without it is half filled |
 //! | `m` 0x01 | log position of this state, in the encoding of the consensus engine |
 //! | `m` 0x02 | counters: next inode, next session, inodes, orphans, sessions |
-//! | `m` 0x03 | the routing table |
+//! | `m` 0x03 | the whole routing table, up to format 17; it is split at its next change |
 //! | `m` 0x04 | the secret with which capabilities are made |
 //! | `m` 0x05 | the key that signs tokens |
 //! | `m` 0x06 | settings and last checkpoint of the audit trail |
@@ -21,6 +21,8 @@
 //! | `m` 0x0f | how far the log of the key servers is committed |
 //! | `m` 0x10 | present findings and muted codes |
 //! | `m` 0x11 | the days that the audit trail should reach back |
+//! | `m` 0x12 | the routing table's version and settings |
+//! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
 //! | `O` id(16) | who has sent this request, and its outcome |
 //! | `N` place(8) | the id of one of the last requests |
 //! | `T` directory(8) | how long its entries stay in the trash, and where it was if it is there too |
@@ -63,7 +65,7 @@ use dfs_common::{
 pub const FORMAT: [u8; 2] = [b'm', 0];
 pub const POSITION: [u8; 2] = [b'm', 1];
 pub const COUNTERS: [u8; 2] = [b'm', 2];
-pub const ROUTING: [u8; 2] = [b'm', 3];
+pub const WHOLE_ROUTING: [u8; 2] = [b'm', 3];
 pub const SECRET: [u8; 2] = [b'm', 4];
 pub const SIGNER: [u8; 2] = [b'm', 5];
 pub const AUDIT: [u8; 2] = [b'm', 6];
@@ -79,9 +81,16 @@ pub const KEY_SERVERS: [u8; 2] = [b'm', 0x0e];
 pub const KEY_LOG: [u8; 2] = [b'm', 0x0f];
 pub const HEALTH: [u8; 2] = [b'm', 0x10];
 pub const AUDIT_DAYS: [u8; 2] = [b'm', 0x11];
+pub const ROUTING_HEAD: [u8; 2] = [b'm', 0x12];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
+
+/// An entry of the routing table. All of them lie between `R` and `S`.
+#[must_use]
+pub fn routing_entry(kind: u8, number: u64) -> Vec<u8> {
+    [&[b'R', kind][..], &number.to_be_bytes()].concat()
+}
 
 /// Slots that a name may take, starting with the one of its hash. In a directory of a billion
 /// files, two names have the same 63 bits with a probability of about 5 %. Eight names never have,

@@ -62,7 +62,12 @@ impl Ahead {
         let mut op = op.clone();
         if let Some((_, key)) = op.new_key() {
             match session.keys.for_reserved(setting.session, inner.held.next_number()) {
-                Ok(made) => *key = made,
+                Ok(made) => {
+                    *key = made;
+                    key.data = setting
+                        .table
+                        .map_or(key.data, dfs_common::wire::namespace::NewData::LikeInodeOn);
+                }
                 Err(error) => return Attempt::Done(Err(error)),
             }
         }

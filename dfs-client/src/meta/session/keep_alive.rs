@@ -120,6 +120,7 @@ impl Session {
             configured: self.leader.configured(),
             panics: dfs_tasks::recent(),
             keys: self.keys.followed(),
+            farthest: self.leader.network.farthest(),
         });
         let deadline = Instant::now() + Duration::from_millis(2 * KEEP_ALIVE_MS);
         let what = || "keep-alive".to_owned();

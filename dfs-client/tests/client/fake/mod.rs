@@ -152,6 +152,8 @@ impl Cluster {
                 store: StoreId::default(),
                 alive: true,
                 duty: dfs_common::Duty::Active,
+                is_retiring: false,
+                weight: 0,
             };
             table.nodes.insert(me, info);
             let service = Arc::new(Storage {
@@ -197,6 +199,8 @@ impl Cluster {
             node: None,
             meta: vec![MetaServer { id: 1, address }],
             keys: Vec::new(),
+            follow_moves: false,
+            names: [].into(),
         };
         tokio::time::sleep(Duration::from_millis(20)).await;
         Self {
@@ -294,7 +298,7 @@ impl Service for Meta {
                 let wait = Duration::from_millis(u64::from(wait_ms));
                 let newer = tokio::time::timeout(wait, updates.wait_for(|table| table.version > known));
                 let table = newer.await.ok().and_then(|found| found.ok().map(|table| table.clone()));
-                MetaResponse::Routing(table)
+                MetaResponse::Routing(table.map(Into::into))
             }
             other => self.world.lock().meta(other, &self.routing.borrow().clone()),
         };
@@ -554,7 +558,7 @@ impl World {
                 MetaResponse::KeepAlive(KeepAliveAnswer {
                     notices: dfs_common::wire::meta::Notices::default(),
                     send_all: !report.all && !in_order,
-                    routing: (table.version > report.routing).then(|| table.clone()),
+                    routing: (table.version > report.routing).then(|| table.clone().into()),
                     time: dfs_net::wall_clock(),
                     keys: dfs_common::KeyRevision(0),
                 })

@@ -170,7 +170,7 @@ impl Cluster {
                 Ok(MetaResponse::KeepAlive(KeepAliveAnswer {
                     notices: dfs_common::wire::meta::Notices::default(),
                     send_all,
-                    routing: newer.then(|| table.as_ref().clone()),
+                    routing: newer.then(|| table.as_ref().clone().into()),
                     time: dfs_net::wall_clock(),
                     keys: dfs_common::KeyRevision(0),
                 }))
@@ -228,7 +228,7 @@ impl Cluster {
                 let table = newer
                     .ok()
                     .and_then(|found| found.ok().map(|table| table.as_ref().clone()));
-                Ok(MetaResponse::Routing(table))
+                Ok(MetaResponse::Routing(table.map(Into::into)))
             }
             MetaRequest::LocksWanted { session, .. } => {
                 let wanted = self.wants.1.lock().remove(&session);

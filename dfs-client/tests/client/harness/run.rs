@@ -253,6 +253,8 @@ pub fn options(label: String) -> ClientOptions {
             address: ([127, 0, 0, 1], 1).into(),
         }],
         keys: Vec::new(),
+        follow_moves: false,
+        names: [].into(),
     };
     let ring = Keyring::from(&RootKey::from_bytes([3; 32]));
     ClientOptions::new(config, credentials(), ring, label)

@@ -6,16 +6,20 @@ mod fence;
 mod leases;
 mod moves;
 mod sessions;
+mod survey;
 mod suspects;
 mod trust;
 mod usage;
+mod weights;
 
 pub(super) use fence::{Fence, Revision};
 pub use leases::{Leases, Quorum};
 pub use moves::Moves;
 pub(super) use sessions::{Bystanders, Heard, Sessions};
+pub use survey::Survey;
 pub(super) use trust::Trusted;
 pub(super) use usage::stat_fs;
+pub use weights::Weights;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,6 +36,8 @@ pub(super) struct Leader {
     pub(super) began: Moment,
     pub(super) leases: Leases,
     pub(super) moves: Moves,
+    pub(super) survey: Survey,
+    pub(super) weights: Weights,
     pub(super) sessions: Sessions,
     pub(super) fence: Fence,
     pub(super) trusted: Trusted,
@@ -57,6 +63,7 @@ pub(super) struct SoftStatus {
     /// Storage nodes and mounts that recently hit bugs in dfs.
     pub(super) panicked_nodes: Vec<(StorageId, Panics)>,
     pub(super) panicked_sessions: BTreeMap<SessionId, Panics>,
+    pub(super) slow_links: Vec<(dfs_common::NodeName, dfs_common::timing::Link)>,
 }
 
 /// Where the configurations of storage nodes and clients have the metadata servers.
@@ -105,6 +112,7 @@ impl Leader {
             ports_taken: Vec::new(),
             panicked_nodes: Vec::new(),
             panicked_sessions: self.sessions.panicked(),
+            slow_links: self.survey.slow_links(),
         };
         for (node, report) in self.leases.reports() {
             if let Some(row) = status.storage.get_mut(&node) {

@@ -21,6 +21,9 @@ const CALM_MS: u64 = 5_000;
 /// Time between two plans.
 const PLAN_EVERY_MS: u64 = 100;
 
+/// A plan reads every chain, so a large cluster gets one less often.
+const CHAINS_A_MS: u64 = 32;
+
 /// The moves in progress; see the module documentation.
 #[derive(Debug)]
 pub struct Moves {
@@ -70,7 +73,7 @@ impl Moves {
         if now < self.next {
             return Vec::new();
         }
-        self.next = now.after_ms(PLAN_EVERY_MS);
+        self.next = now.after_ms(PLAN_EVERY_MS.max(routing.chains.len() as u64 / CHAINS_A_MS));
         self.away
             .retain(|node, _| routing.nodes.get(node).is_some_and(|info| !info.alive));
         for info in routing.nodes.values().filter(|info| !info.alive) {

@@ -17,6 +17,7 @@
 //! pause, which doubles each time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use dfs_common::wire::health::{AsideCause, StandsAside};
@@ -46,6 +47,9 @@ const SLOW_US: u32 = 50_000;
 /// A slow disk also takes at least this many times as long as its peers.
 const SLOW_RATIO: u32 = 10;
 
+/// A disk is compared with so many others at most.
+const PEERS_MAX: usize = 16;
+
 /// A node must be slow in this many heartbeats in a row.
 const SLOW_BEATS: u32 = 3;
 
@@ -69,6 +73,7 @@ struct Aside {
 #[derive(Debug)]
 struct Said {
     at: Moment,
+    address: SocketAddr,
     signs: Signs,
     /// Heartbeats in a row in which it was slow. Those without new measurements do not count.
     slow_beats: u32,
@@ -106,8 +111,11 @@ impl Suspects {
     pub(super) fn heartbeat(&mut self, now: Moment, heartbeat: &Heartbeat) {
         let node = heartbeat.node;
         let (syncs, writes) = (heartbeat.signs.syncs, heartbeat.signs.writes);
-        let slow = slowness(syncs, &self.paces(now, node, |signs| signs.syncs))
-            .or_else(|| slowness(writes, &self.paces(now, node, |signs| signs.writes)));
+        let judge = |kind: fn(&Signs) -> Pace| {
+            let own = Some(kind(&heartbeat.signs)).filter(|&own| figure(own) >= SLOW_US)?;
+            slowness(own, &self.paces(now, node, kind))
+        };
+        let slow = judge(|signs| signs.syncs).or_else(|| judge(|signs| signs.writes));
         let before = self.said.get(&node);
         // A heartbeat may repeat the last measurement, and a repetition proves nothing.
         let running = syncs.running_us.max(writes.running_us) >= SLOW_US;
@@ -116,6 +124,7 @@ impl Suspects {
         });
         let said = Said {
             at: now,
+            address: heartbeat.address,
             signs: heartbeat.signs.clone(),
             slow_beats: if slow.is_some() && !self.aside.contains_key(&node) {
                 before.map_or(0, |said| said.slow_beats) + u32::from(is_news)
@@ -130,13 +139,14 @@ impl Suspects {
         self.said.get(&node).is_some_and(|said| now.since(said.at) <= FRESH_MS)
     }
 
-    /// Measurements of all other nodes that send heartbeats and do not stand aside.
+    /// Measurements of other nodes that send heartbeats and do not stand aside.
     fn paces(&self, now: Moment, but: StorageId, kind: impl Fn(&Signs) -> Pace) -> Vec<Pace> {
         let others = self
             .said
-            .iter()
+            .range(but..)
+            .chain(self.said.range(..but))
             .filter(|&(&node, said)| node != but && now.since(said.at) <= FRESH_MS && !self.aside.contains_key(&node));
-        others.map(|(_, said)| kind(&said.signs)).collect()
+        others.take(PEERS_MAX).map(|(_, said)| kind(&said.signs)).collect()
     }
 
     /// Must be called regularly, and before anybody asks which nodes stand aside.
@@ -144,10 +154,15 @@ impl Suspects {
         self.said.retain(|node, _| routing.nodes.contains_key(node));
         self.judge_disputes(now, routing);
         self.judge_slowness(now, routing);
-        let quarrels = &self.quarrels;
-        self.aside.retain(|node, aside| {
-            let quarrels = quarrels.get(node).is_some_and(|&last| now.since(last) < RECONCILED_MS);
-            now < aside.until || (aside.cause == AsideCause::Unheard && quarrels)
+        let (quarrels, said) = (&self.quarrels, &self.said);
+        self.aside.retain(|&node, aside| {
+            if aside.cause != AsideCause::Unheard {
+                return now < aside.until;
+            }
+            // Its neighbours call the address in the table, and learn a new one only if it returns.
+            let has_moved = said.get(&node).map(|said| said.address) != routing.address(node);
+            let quarrels = quarrels.get(&node).is_some_and(|&last| now.since(last) < RECONCILED_MS);
+            !has_moved && (now < aside.until || quarrels)
         });
         self.times.retain(|_, (_, until)| now < *until);
     }
@@ -169,7 +184,10 @@ impl Suspects {
             .filter(|&(&node, _)| there(node))
             .flat_map(|(&node, said)| said.signs.unheard.iter().map(move |&unheard| (node, unheard)))
             .filter(|&(node, unheard)| {
-                unheard.ms >= UNHEARD_MS && unheard.node != node && there(unheard.node) && is_present(unheard)
+                unheard.ms >= UNHEARD_MS + 3 * routing.timing.granted_ms
+                    && unheard.node != node
+                    && there(unheard.node)
+                    && is_present(unheard)
             })
             .collect();
         for &(reporter, unheard) in &reports {
@@ -314,361 +332,4 @@ fn who_leaves(reports: &[(StorageId, StorageId)]) -> Option<StorageId> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::net::SocketAddr;
-
-    use dfs_common::{Incarnation, RoutingVersion};
-
-    use dfs_common::StoreId;
-
-    use super::*;
-    use dfs_namespace::command::ClusterEvent;
-
-    struct World {
-        now: Moment,
-        routing: RoutingTable,
-        suspects: Suspects,
-        signs: BTreeMap<u32, Signs>,
-    }
-
-    impl World {
-        fn of(count: u32) -> Self {
-            let mut routing = RoutingTable::default();
-            let up: Vec<ClusterEvent> = (1..=count)
-                .map(|node| ClusterEvent::NodeUp {
-                    node: StorageId(node),
-                    incarnation: Incarnation(1),
-                    store: StoreId::default(),
-                    address: address(node),
-                })
-                .collect();
-            dfs_chain::apply(&mut routing, &up);
-            Self {
-                now: Moment::from_ms(0),
-                routing,
-                suspects: Suspects::default(),
-                signs: (1..=count).map(|node| (node, Signs::default())).collect(),
-            }
-        }
-
-        /// A piece of work on every node, then a heartbeat of each and some ticks.
-        fn beat(&mut self) {
-            for signs in self.signs.values_mut() {
-                signs.syncs.done += 1;
-            }
-            self.idle_beat();
-        }
-
-        fn idle_beat(&mut self) {
-            for (&node, signs) in &self.signs {
-                let heartbeat = Heartbeat {
-                    configured: std::collections::BTreeMap::new(),
-                    sessions: 0,
-                    node: StorageId(node),
-                    incarnation: Incarnation(1),
-                    store: StoreId::default(),
-                    address: address(node),
-                    routing: RoutingVersion(1),
-                    total_bytes: 1,
-                    used_bytes: 0,
-                    fault: None,
-                    resyncs: Vec::new(),
-                    settled: Vec::new(),
-                    rests: Vec::new(),
-                    retired: Vec::new(),
-                    signs: signs.clone(),
-                };
-                self.suspects.heartbeat(self.now, &heartbeat);
-            }
-            for _ in 0..4 {
-                self.suspects.tick(self.now, &self.routing);
-                self.now = self.now.after_ms(25);
-            }
-            self.suspects.tick(self.now, &self.routing);
-        }
-
-        fn beats(&mut self, count: u32) {
-            for _ in 0..count {
-                self.beat();
-            }
-        }
-
-        fn aside(&self) -> Vec<u32> {
-            self.suspects.aside.keys().map(|node| node.0).collect()
-        }
-
-        fn unheard(&mut self, reporter: u32, suspects: &[u32]) {
-            self.unheard_for(reporter, suspects, UNHEARD_MS);
-        }
-
-        fn unheard_for(&mut self, reporter: u32, suspects: &[u32], ms: u32) {
-            let signs = self.signs.get_mut(&reporter).unwrap();
-            signs.unheard = suspects
-                .iter()
-                .map(|&node| Unheard {
-                    node: StorageId(node),
-                    process: Incarnation(1),
-                    ms,
-                })
-                .collect();
-        }
-
-        fn sync_takes(&mut self, node: u32, us: u32) {
-            let syncs = &mut self.signs.get_mut(&node).unwrap().syncs;
-            syncs.median_us = Some(us);
-        }
-    }
-
-    fn address(node: u32) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], 7000 + node as u16))
-    }
-
-    fn pairs(of: &[(u32, u32)]) -> Vec<(StorageId, StorageId)> {
-        of.iter().map(|&(a, b)| (StorageId(a), StorageId(b))).collect()
-    }
-
-    #[test]
-    fn who_comes_back_is_not_judged_by_what_was_said_of_its_dead_process() {
-        let mut world = World::of(3);
-        world.beats(2);
-        // It was dead for a long time, and one neighbour does not know yet that it is back.
-        dfs_chain::apply(
-            &mut world.routing,
-            &[ClusterEvent::NodeUp {
-                node: StorageId(2),
-                incarnation: Incarnation(2),
-                store: StoreId::default(),
-                address: address(2),
-            }],
-        );
-        world.unheard_for(3, &[2], 5_000);
-        world.beats(5);
-        assert!(world.aside().is_empty());
-        // A report about the present process counts.
-        let signs = world.signs.get_mut(&3).unwrap();
-        signs.unheard[0].process = Incarnation(2);
-        world.beats(5);
-        assert_eq!(world.aside().len(), 1);
-    }
-
-    #[test]
-    fn who_lost_most_leaves_else_who_was_named() {
-        for (reports, leaves) in [
-            (&[][..], None),
-            (&[(1, 2)][..], Some(2)),
-            (&[(2, 1)][..], Some(1)),
-            (&[(1, 2), (2, 1)][..], Some(2)),
-            (&[(1, 2), (1, 3), (2, 1), (3, 1)][..], Some(1)),
-            (&[(1, 2), (1, 3)][..], Some(1)),
-            (&[(2, 1), (3, 1)][..], Some(1)),
-            (&[(1, 2), (2, 1), (3, 4), (4, 3), (3, 2)][..], Some(2)),
-        ] {
-            assert_eq!(who_leaves(&pairs(reports)), leaves.map(StorageId), "{reports:?}");
-        }
-    }
-
-    #[test]
-    fn of_two_that_do_not_hear_each_other_one_leaves_and_comes_back_when_they_do() {
-        let mut world = World::of(3);
-        world.beats(5);
-        world.unheard(1, &[2]);
-        world.unheard(2, &[1]);
-        world.beat();
-        assert!(world.aside().is_empty(), "others may have something to say");
-        world.beat();
-        assert_eq!(world.aside(), [2]);
-        let reason = world.suspects.reason(StorageId(2)).unwrap();
-        assert!(reason.contains("storage-1"), "{reason}");
-        // The other node never leaves as well, however long the dispute lasts, and another dispute
-        // does not remove it either.
-        world.unheard(3, &[1]);
-        world.beats(50);
-        assert_eq!(world.aside(), [2]);
-        for node in 1..=3 {
-            world.unheard(node, &[]);
-        }
-        world.beats(9);
-        assert_eq!(world.aside(), [2], "not at the first word");
-        world.beats(3);
-        assert!(world.aside().is_empty());
-    }
-
-    #[test]
-    fn a_busy_machine_answers_late_and_nobody_leaves_for_it() {
-        let mut world = World::of(3);
-        world.beats(5);
-        // Silences below the limit, reported by both sides, with an answer in between.
-        for ms in [300, 400, 475, 150, 300, 400, 499] {
-            world.unheard_for(1, &[3], ms);
-            world.unheard_for(3, &[1, 2], ms);
-            world.beat();
-            assert!(world.aside().is_empty(), "{ms}");
-        }
-    }
-
-    #[test]
-    fn who_hears_nobody_takes_nobody_along() {
-        let mut world = World::of(5);
-        world.unheard(1, &[2, 3, 4, 5]);
-        world.beats(20);
-        assert_eq!(world.aside(), [1]);
-    }
-
-    #[test]
-    fn half_of_the_nodes_never_leave() {
-        for count in 2..=7 {
-            let mut world = World::of(count);
-            for node in 1..=count {
-                let others: Vec<u32> = (1..=count).filter(|&other| other != node).collect();
-                world.unheard(node, &others);
-            }
-            world.beats(40);
-            assert!(2 * world.aside().len() < count as usize, "{count}: {:?}", world.aside());
-        }
-    }
-
-    #[test]
-    fn what_a_silent_node_said_counts_no_more() {
-        let mut world = World::of(3);
-        world.unheard(1, &[2]);
-        world.beat();
-        world.signs.remove(&1);
-        world.beats(20);
-        assert!(world.aside().is_empty(), "{:?}", world.aside());
-    }
-
-    #[test]
-    fn slow_is_a_ratio_and_a_floor() {
-        let pace = |median_us, running_us| Pace {
-            median_us,
-            running_us,
-            done: 0,
-        };
-        let at = |us| pace(Some(us), 0);
-        assert_eq!(slowness(at(100_000), &[at(1_000), at(2_000)]), Some(100_000));
-        assert_eq!(slowness(at(SLOW_US), &[at(2_000), at(2_000)]), Some(SLOW_US));
-        assert_eq!(slowness(at(SLOW_US - 1), &[at(10), at(10)]), None, "nobody minds");
-        // Measured with three nodes on one busy disk.
-        assert_eq!(slowness(at(39_000), &[at(3_000), at(3_000)]), None, "a busy disk");
-        assert_eq!(
-            slowness(at(100_000), &[at(1_000), at(11_000)]),
-            None,
-            "one peer is slow too"
-        );
-        assert_eq!(
-            slowness(at(100_000), &[at(1_000), at(2_000), at(90_000)]),
-            Some(100_000)
-        );
-        assert_eq!(slowness(at(100_000), &[at(1_000)]), None, "one peer is no measure");
-        assert_eq!(
-            slowness(at(100_000), &[pace(None, 0), pace(None, 0)]),
-            None,
-            "idle peers are none"
-        );
-        assert_eq!(
-            slowness(at(100_000), &[at(1_000), pace(None, 0)]),
-            Some(100_000),
-            "the last member of the only busy chain does not sync"
-        );
-        assert_eq!(slowness(pace(None, HUNG_US), &[pace(None, 0), at(900)]), Some(HUNG_US));
-        assert_eq!(slowness(pace(None, HUNG_US), &[pace(None, 400_000), at(900)]), None);
-        assert_eq!(slowness(pace(None, HUNG_US - 1), &[at(900), at(900)]), None);
-    }
-
-    #[test]
-    fn a_slow_node_stands_aside_after_some_heartbeats_and_longer_each_time() {
-        let mut world = World::of(3);
-        for node in 1..=3 {
-            world.sync_takes(node, 1_000);
-        }
-        world.beat();
-        world.sync_takes(3, 150_000);
-        world.beats(2);
-        world.sync_takes(3, 1_000);
-        world.beat();
-        world.sync_takes(3, 150_000);
-        world.beats(2);
-        assert!(world.aside().is_empty(), "a hiccup");
-        world.beat();
-        assert_eq!(world.aside(), [3]);
-        assert!(world.suspects.reason(StorageId(3)).unwrap().contains("150 ms"));
-        // It stays slow, as a node during a resync may. So it stands aside for the first pause,
-        // then for twice as long.
-        world.beats(98);
-        assert_eq!(world.aside(), [3]);
-        world.beats(2);
-        assert!(world.aside().is_empty());
-        world.beats(3);
-        assert_eq!(world.aside(), [3]);
-        world.beats(190);
-        assert_eq!(world.aside(), [3]);
-        world.sync_takes(3, 1_000);
-        world.beats(20);
-        assert!(world.aside().is_empty());
-    }
-
-    #[test]
-    fn nobody_leaves_while_its_peers_wait_for_their_disks_too() {
-        let mut world = World::of(3);
-        for node in 1..=3 {
-            world.sync_takes(node, 1_000);
-        }
-        world.sync_takes(3, 300_000);
-        // The others sync backlogs, which are no samples, and wait as long for each.
-        for running_us in [90_000, 190_000, 290_000].repeat(3) {
-            for node in [1, 2] {
-                world.signs.get_mut(&node).unwrap().syncs.running_us = running_us;
-            }
-            world.beat();
-            assert!(world.aside().is_empty());
-        }
-    }
-
-    #[test]
-    fn what_was_slow_once_does_not_become_slower_by_being_said_again() {
-        let mut world = World::of(3);
-        for node in 1..=3 {
-            world.sync_takes(node, 1_000);
-        }
-        world.sync_takes(3, 150_000);
-        world.beats(2);
-        for _ in 0..20 {
-            world.idle_beat();
-        }
-        assert!(world.aside().is_empty());
-        world.signs.get_mut(&3).unwrap().syncs.running_us = SLOW_US;
-        world.idle_beat();
-        assert_eq!(world.aside(), [3], "something is under way again, and takes long");
-    }
-
-    #[test]
-    fn a_slow_node_that_is_needed_stays() {
-        let mut world = World::of(3);
-        for node in 1..=3 {
-            world.sync_takes(node, 1_000);
-        }
-        world.sync_takes(3, 150_000);
-        let down = ClusterEvent::NodeDown {
-            node: StorageId(1),
-            incarnation: Incarnation(1),
-        };
-        dfs_chain::apply(&mut world.routing, &[down]);
-        world.beats(20);
-        assert!(world.aside().is_empty());
-        // Two slow nodes do not leave at the same time either.
-        let mut world = World::of(6);
-        for node in 1..=6 {
-            world.sync_takes(node, 1_000);
-        }
-        world.sync_takes(3, 150_000);
-        world.sync_takes(5, 150_000);
-        world.beats(20);
-        assert!(world.aside().is_empty());
-        world.sync_takes(5, 1_000);
-        world.beats(20);
-        assert_eq!(world.aside(), [3]);
-        world.sync_takes(5, 150_000);
-        world.beats(20);
-        assert_eq!(world.aside(), [3]);
-    }
-}
+mod tests;

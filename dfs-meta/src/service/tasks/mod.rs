@@ -5,6 +5,7 @@ pub(super) mod audit;
 pub(super) mod deaths;
 pub(super) mod expire;
 pub(super) mod health;
+pub(super) mod nodes;
 pub(super) mod purge;
 pub(super) mod trash;
 

@@ -2,13 +2,13 @@
 //! only records the inode as an orphan, and this task works that list off. Every step can be
 //! repeated, so a leader that dies halfway leaves nothing behind.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
-    ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Result, RetryClass, SessionId, VolumeId,
+    ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Layout, Result, RetryClass, SessionId, VolumeId,
 };
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -58,12 +58,14 @@ const AGAIN_MAX: usize = 4_096;
 #[derive(Debug)]
 pub(in crate::service) struct Purge;
 
+type File = (DataId, Layout);
+
 /// Batches of purged files, the oldest first.
 #[derive(Debug, Default)]
-struct Purged(VecDeque<(Instant, Vec<DataId>)>);
+struct Purged(VecDeque<(Instant, Vec<File>)>);
 
 impl Purged {
-    fn note(&mut self, now: Instant, data_ids: &[DataId]) {
+    fn note(&mut self, now: Instant, data_ids: &[File]) {
         if self.0.len() >= AGAIN_MAX {
             self.0.pop_front();
         }
@@ -71,7 +73,7 @@ impl Purged {
     }
 
     /// The oldest batch, if its time has come.
-    fn due(&self, now: Instant) -> Option<&[DataId]> {
+    fn due(&self, now: Instant) -> Option<&[File]> {
         let (purged, data_ids) = self.0.front()?;
         (now.duration_since(*purged) >= AGAIN_AFTER).then_some(data_ids)
     }
@@ -174,7 +176,7 @@ async fn once(shared: &Arc<Shared>, purged: &mut Purged, window: &mut Window) ->
     let ready = find_ready(shared, window).await?;
     for inodes in ready.chunks(BATCH_MAX) {
         let files = inodes.to_vec();
-        let data_ids = shared.blocking(move |state| state.data_of(&files)).await?;
+        let data_ids = shared.blocking(move |state| state.layouts_of(&files)).await?;
         remove_everywhere(shared, &data_ids).await?;
         debug!(inodes = inodes.len(), "unlinked files are purged");
         let command = CommandKind::Purged {
@@ -193,24 +195,24 @@ async fn once(shared: &Arc<Shared>, purged: &mut Purged, window: &mut Window) ->
     Ok(())
 }
 
-/// Removes the chunks on every chain of every table: a file's chunks may be on any chain of its
-/// table.
-async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[DataId]) -> Result<()> {
-    let chains: BTreeSet<ChainId> = {
-        let routing = shared.routing.borrow();
-        routing
-            .tables
-            .values()
-            .flat_map(|table| table.chains.iter().copied())
-            .collect()
-    };
+/// Removes the chunks on every chain that may have some, whatever the file's length was.
+async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[File]) -> Result<()> {
+    let routing = Arc::clone(&shared.routing.borrow());
+    let mut chains: BTreeMap<ChainId, Vec<DataId>> = BTreeMap::new();
+    for (data, layout) in data_ids {
+        // The files were read from a state that may be newer than this copy of its table.
+        let table = routing.tables.get(&layout.table).ok_or(ErrorCode::StaleEpoch)?;
+        layout
+            .chains(table)
+            .for_each(|chain| chains.entry(chain).or_default().push(*data));
+    }
     let mut calls = JoinSet::new();
     let mut chains = chains.into_iter();
     loop {
         while calls.len() < CHAINS_AT_A_TIME
-            && let Some(chain) = chains.next()
+            && let Some((chain, data_ids)) = chains.next()
         {
-            let (shared, data_ids) = (Arc::clone(shared), data_ids.to_vec());
+            let shared = Arc::clone(shared);
             calls.spawn(async move { remove_on(&shared, chain, data_ids).await });
         }
         match calls.join_next().await {
@@ -283,14 +285,26 @@ mod tests {
     fn purged_files_are_removed_once_more_when_their_capabilities_have_ended() {
         let start = Instant::now();
         let mut purged = Purged::default();
-        purged.note(start, &[DataId::numbered(7)]);
-        purged.note(start + EVERY, &[DataId::numbered(8)]);
+        purged.note(
+            start,
+            &[(DataId::numbered(7), Layout::new(dfs_common::layout::FIRST_TABLE, 0))],
+        );
+        purged.note(
+            start + EVERY,
+            &[(DataId::numbered(8), Layout::new(dfs_common::layout::FIRST_TABLE, 0))],
+        );
         assert_eq!(purged.due(start + EVERY), None);
-        assert_eq!(purged.due(start + AGAIN_AFTER), Some(&[DataId::numbered(7)][..]));
+        assert_eq!(
+            purged.due(start + AGAIN_AFTER),
+            Some(&[(DataId::numbered(7), Layout::new(dfs_common::layout::FIRST_TABLE, 0))][..])
+        );
         purged.0.pop_front();
         assert_eq!(purged.due(start + AGAIN_AFTER), None);
         for _ in 0..2 * AGAIN_MAX {
-            purged.note(start, &[DataId::numbered(9)]);
+            purged.note(
+                start,
+                &[(DataId::numbered(9), Layout::new(dfs_common::layout::FIRST_TABLE, 0))],
+            );
         }
         assert_eq!(purged.0.len(), AGAIN_MAX);
     }

@@ -172,7 +172,7 @@ async fn a_session_whose_request_was_abandoned_gets_a_lease_that_can_expire() {
     let world = World::start();
     world.session().await;
     // The request does no more than this if its caller gives up during the proposal.
-    let by = crate::service::updates::Requester {
+    let by = crate::service::requester::Requester {
         name: CLIENT,
         id: dfs_common::wire::meta::UpdateId::fresh(),
     };

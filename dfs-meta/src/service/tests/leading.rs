@@ -47,6 +47,7 @@ async fn sessions_changes_and_reads() {
                 report: 7,
                 clock: dfs_net::wall_clock(),
                 keys: dfs_common::KeyRevision(0),
+                farthest: None,
             }),
         )
         .await
@@ -61,6 +62,13 @@ async fn sessions_changes_and_reads() {
 async fn a_silent_node_leaves_its_chains_and_pollers_hear_of_it() {
     let world = World::start();
     world.storage().await;
+    // The nodes' weights make a new version too.
+    while world.table().nodes.values().any(|info| info.weight == 0) {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        for node in 1..=3 {
+            world.beat(node, 1).await;
+        }
+    }
     let known = world.table().version;
     let poll = {
         let shared = Arc::clone(&world.shared);
@@ -81,10 +89,12 @@ async fn a_silent_node_leaves_its_chains_and_pollers_hear_of_it() {
         panic!("the poller was not told");
     };
     assert!(
-        table
-            .chains
-            .values()
-            .all(|chain| chain.epoch == Epoch(2) && chain.serving().count() == 2)
+        table.changed().chains.len() == 6
+            && table
+                .changed()
+                .chains
+                .values()
+                .all(|chain| chain.epoch == Epoch(2) && chain.serving().count() == 2)
     );
     assert!(!world.beat(3, 1).await.lease, "no lease before it is taken up again");
     world.storage().await;

@@ -120,6 +120,8 @@ impl Service for FakeMeta {
                             store: beat.store,
                             alive: true,
                             duty: dfs_common::Duty::Active,
+                            is_retiring: false,
+                            weight: 0,
                         };
                         // A node that starts for the first time is a founding member; later it must
                         // catch up.
@@ -150,13 +152,18 @@ impl Service for FakeMeta {
                     retire: Vec::new(),
                     full: BTreeSet::new(),
                     time: dfs_common::Timestamp::default(),
+                    timing: dfs_common::Timing::default(),
                 })
             }
             MetaRequest::Routing { known, wait_ms } => {
                 let mut table = self.table.subscribe();
                 let wait = Duration::from_millis(u64::from(wait_ms));
                 let newer = tokio::time::timeout(wait, table.wait_for(|table| table.version > known)).await;
-                MetaResponse::Routing(newer.ok().and_then(|table| table.ok().map(|table| table.clone())))
+                MetaResponse::Routing(
+                    newer
+                        .ok()
+                        .and_then(|table| table.ok().map(|table| table.clone().into())),
+                )
             }
             MetaRequest::ResyncDone { chain, epoch, node } => {
                 let current = self.table.borrow().chain(chain).map(|chain| chain.epoch);
@@ -232,6 +239,8 @@ impl Cluster {
                 address: meta_endpoint.local_address(),
             }],
             keys: Vec::new(),
+            follow_moves: false,
+            names: [].into(),
         };
         let mut cluster = Self {
             directory,

@@ -129,7 +129,11 @@ fn named(text: &str, verbs: &[&str]) -> BTreeSet<HealthCode> {
 
 #[test]
 fn every_code_has_a_case() {
-    let text = [SERVERS, DISKS, ROOM, MACHINES, KEYS].concat();
+    let (domains, far) = (
+        include_str!("../../../suites/machines/domains.sh"),
+        include_str!("../../../suites/machines/far.sh"),
+    );
+    let text = [SERVERS, DISKS, ROOM, MACHINES, KEYS, domains, far].concat();
     let mut all: BTreeSet<_> = HealthCode::ALL.iter().copied().collect();
     // These have tests of their own below.
     all.retain(|code| ![HealthCode::NodeUnheard, HealthCode::RemovedFilesOpen].contains(code));

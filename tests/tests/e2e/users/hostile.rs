@@ -156,7 +156,7 @@ impl Hostile {
     pub(super) fn routing(&self) -> RoutingTable {
         let known = RoutingVersion(0);
         match self.meta(&MetaRequest::Routing { known, wait_ms: 0 }) {
-            Ok(MetaResponse::Routing(Some(table))) => table,
+            Ok(MetaResponse::Routing(Some(update))) => update.changed().clone(),
             other => panic!("{other:?}"),
         }
     }

@@ -28,7 +28,7 @@ use std::net::SocketAddr;
 
 use dfs_common::units::is_full;
 use dfs_common::wire::health::StandsAside;
-use dfs_common::wire::meta::{DamageCount, HEARD_WITHIN_MS, Heartbeat, NODE_LEASE_MS, Panics, ResyncProgress};
+use dfs_common::wire::meta::{DamageCount, Heartbeat, Panics, ResyncProgress};
 use dfs_common::{
     ChainId, ChainInfo, ChainMember, Epoch, Incarnation, MemberState, MetaId, RoutingTable, RoutingVersion, Scarce,
     StorageId, StoreId,
@@ -112,6 +112,9 @@ pub struct Leases {
     stopped: BTreeMap<(ChainId, Epoch), RoutingVersion>,
     /// Version of the table from which `shown` was taken.
     version: Option<RoutingVersion>,
+    /// How long a lease may last, by that table.
+    lease_ms: u64,
+    full: BTreeSet<StorageId>,
 }
 
 impl Leases {
@@ -127,6 +130,8 @@ impl Leases {
             leaving: BTreeSet::new(),
             stopped: BTreeMap::new(),
             version: None,
+            lease_ms: routing.timing.node_lease_ms(),
+            full: BTreeSet::new(),
         };
         leases.routing_changed(routing);
         leases
@@ -139,6 +144,7 @@ impl Leases {
             return;
         }
         self.version = Some(routing.version);
+        self.lease_ms = routing.timing.node_lease_ms();
         self.leaving.retain(|&(id, incarnation)| {
             let info = routing.nodes.get(&id);
             info.is_some_and(|info| info.alive && info.incarnation == incarnation)
@@ -202,9 +208,14 @@ impl Leases {
                 configured.map(|(&id, &at)| (id, at)).collect()
             },
         };
+        if is_full(report.total_bytes, report.used_bytes) {
+            self.full.insert(heartbeat.node);
+        } else {
+            self.full.remove(&heartbeat.node);
+        }
         let unanswered_ms = u64::from(heartbeat.signs.unanswered_ms);
         // The time before this leader's term does not count: another leader had to answer then.
-        let until = now.before_ms(unanswered_ms).max(self.since).after_ms(NODE_LEASE_MS);
+        let until = now.before_ms(unanswered_ms).max(self.since).after_ms(self.lease_ms);
         let node = self.nodes.entry(heartbeat.node).or_insert_with(|| Node {
             incarnation: heartbeat.incarnation,
             store: heartbeat.store,
@@ -230,7 +241,7 @@ impl Leases {
         node.until = until.max(node.until);
         node.stands_aside = heartbeat.signs.stands_aside;
         self.suspects.heartbeat(now, heartbeat);
-        let hears = unanswered_ms <= HEARD_WITHIN_MS;
+        let hears = unanswered_ms <= routing.timing.heard_within_ms();
         let registered = routing.nodes.get(&heartbeat.node).is_some_and(|info| {
             info.alive && info.incarnation == heartbeat.incarnation && info.address == heartbeat.address
         });
@@ -280,7 +291,7 @@ impl Leases {
         while self.dead.len() >= DEAD_MAX {
             self.dead.pop_first();
         }
-        self.dead.insert((node, incarnation), now.after_ms(NODE_LEASE_MS));
+        self.dead.insert((node, incarnation), now.after_ms(self.lease_ms));
         if let Some(known) = self.nodes.get_mut(&node)
             && known.incarnation == incarnation
         {
@@ -290,10 +301,13 @@ impl Leases {
 
     /// Nodes that should receive no more data.
     pub fn full(&self) -> BTreeSet<StorageId> {
+        self.full.clone()
+    }
+
+    /// The total and the used bytes of each node that has reported.
+    pub fn disks(&self) -> impl Iterator<Item = (StorageId, (u64, u64))> {
         self.reports()
-            .filter(|(_, report)| is_full(report.total_bytes, report.used_bytes))
-            .map(|(node, _)| node)
-            .collect()
+            .map(|(node, report)| (node, (report.total_bytes, report.used_bytes)))
     }
 
     /// Whether this leader, or its whole machine, was paused and has not ticked since. Until it
@@ -309,7 +323,7 @@ impl Leases {
             // At most a whole lease from now: heartbeats that arrived after the pause need no
             // extension.
             self.since = self.since.after_ms(deaf_ms).min(now);
-            let longest = now.after_ms(NODE_LEASE_MS);
+            let longest = now.after_ms(self.lease_ms);
             for (&id, node) in &mut self.nodes {
                 // A death that was reported during the pause is no silence.
                 if !self.dead.contains_key(&(id, node.incarnation)) {
@@ -324,7 +338,7 @@ impl Leases {
     /// Whether every lease that the node was granted is certainly over.
     fn lease_is_over(&self, now: Moment, node: Option<&Node>) -> bool {
         let granted = node.and_then(|node| node.granted);
-        now >= granted.unwrap_or(self.since).max(self.since).after_ms(NODE_LEASE_MS)
+        now >= granted.unwrap_or(self.since).max(self.since).after_ms(self.lease_ms)
     }
 
     /// Nodes that may still serve clients by a lease that they were granted, whatever has happened
@@ -385,7 +399,7 @@ impl Leases {
         // After a stop of the whole cluster, nodes return one after the other. If each were judged
         // alone, the first ones would count as stale beside members that are still absent. So a new
         // leader first waits until all nodes have sent a heartbeat, or for a whole lease.
-        self.has_waited |= now >= self.since.after_ms(NODE_LEASE_MS)
+        self.has_waited |= now >= self.since.after_ms(self.lease_ms)
             || routing
                 .nodes
                 .values()
@@ -401,7 +415,7 @@ impl Leases {
             let gone = dead
                 || self.leaving.contains(&(info.id, info.incarnation))
                 || match self.nodes.get(&info.id) {
-                    None => now >= self.since.after_ms(NODE_LEASE_MS),
+                    None => now >= self.since.after_ms(self.lease_ms),
                     Some(node) => {
                         node.until <= now || node.report.fault.is_some() || self.stands_aside(now, info.id, node)
                     }

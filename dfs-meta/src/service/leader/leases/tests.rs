@@ -2,6 +2,8 @@
 
 use dfs_common::wire::meta::{HEARTBEAT_MS, Signs, Unheard};
 
+use dfs_common::wire::meta::{HEARD_WITHIN_MS, NODE_LEASE_MS};
+
 use super::*;
 
 struct World {

@@ -18,6 +18,7 @@ fn report(session: u64, number: u64, all: bool, opened: &[u64], closed: &[u64]) 
         report: number,
         clock: Timestamp::default(),
         keys: dfs_common::KeyRevision(0),
+        farthest: None,
     }
 }
 

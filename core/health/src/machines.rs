@@ -1,0 +1,122 @@
+//! Findings about machines, racks and sites, and the network between them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dfs_chain::{DomainKind, Domains};
+use dfs_common::level::REPLICATION_TARGET;
+use dfs_common::location::TWIN_SEPARATOR;
+use dfs_common::timing::{MOUNT_APART_MAX_MS, SERVERS_APART_MAX_MS};
+use dfs_common::wire::meta::ClusterStatus;
+use dfs_common::{Duty, HealthCode, NodeName, Role};
+
+use super::carried::silent_servers;
+use super::findings::Findings;
+
+/// The servers that have reported one machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Machine {
+    pub rack: Option<String>,
+    pub site: Option<String>,
+    pub servers: BTreeSet<NodeName>,
+    pub silent: BTreeSet<NodeName>,
+}
+
+#[must_use]
+pub fn machines(status: &ClusterStatus) -> BTreeMap<String, Machine> {
+    let silent: BTreeSet<_> = silent_servers(status).map(|(name, _)| name).collect();
+    let mut all: BTreeMap<String, Machine> = BTreeMap::new();
+    for (&server, location) in &status.routing.locations {
+        let machine = all.entry(location.machine.clone()).or_default();
+        machine.rack = location.rack.clone().or(machine.rack.take());
+        machine.site = location.site.clone().or(machine.site.take());
+        machine.servers.insert(server);
+        machine.silent.extend(silent.get(&server));
+    }
+    all
+}
+
+impl Findings {
+    pub(super) fn machines(&mut self, status: &ClusterStatus) {
+        let all = machines(status);
+        for (name, machine) in &all {
+            let is_locked_out = machine
+                .servers
+                .iter()
+                .any(|server| status.locked_out.contains_key(server));
+            if machine.silent == machine.servers && machine.servers.len() > 1 && !is_locked_out {
+                let servers: Vec<_> = machine.servers.iter().map(ToString::to_string).collect();
+                let mut nodes = status.routing.nodes.values();
+                let remedy = match nodes.find(|info| machine.servers.contains(&info.id.into())) {
+                    Some(info) if info.is_retiring => "wait until its chains have moved: dfs resync status".to_owned(),
+                    Some(info) if info.duty == Duty::Maintenance => {
+                        format!("start it, then: dfs machine maintenance {name} --end")
+                    }
+                    _ => format!("start it, or if it is lost: dfs machine replace {name}"),
+                };
+                self.add(
+                    HealthCode::MachineDown,
+                    name,
+                    format!("no server on machine {name} answers ({})", servers.join(", ")),
+                    remedy,
+                );
+            }
+        }
+        let shared: BTreeSet<_> = all
+            .keys()
+            .filter_map(|name| Some(name.split_once(TWIN_SEPARATOR)?.0))
+            .collect();
+        for name in shared {
+            self.add(
+                HealthCode::MachineNameShared,
+                name,
+                format!("several machines have the host name {name}, and are told apart by their addresses"),
+                "give each its own host name, or set machine under [node] for each of its servers",
+            );
+        }
+        self.spread(status);
+        for (from, link) in &status.slow_links {
+            let is_mount = matches!(from.role, Role::Client | Role::Admin);
+            let limit = if is_mount {
+                MOUNT_APART_MAX_MS
+            } else {
+                SERVERS_APART_MAX_MS
+            };
+            self.add(
+                HealthCode::LinkSlow,
+                &from.to_string(),
+                format!(
+                    "a round trip from {from} to {} takes {} ms, and dfs supports {limit}",
+                    link.peer, link.round_trip_ms
+                ),
+                "repair that link, or move one of them",
+            );
+        }
+    }
+
+    fn spread(&mut self, status: &ClusterStatus) {
+        let (routing, domains) = (&status.routing, Domains::of(&status.routing));
+        let narrow: Vec<_> = routing
+            .chains
+            .values()
+            .filter_map(|chain| domains.lacks(chain))
+            .collect();
+        if let Some(kind) = narrow.iter().min() {
+            self.add(
+                HealthCode::ChainsNotSpread,
+                "",
+                format!("{} chains have two members in one {kind} or larger domain, although there are others", narrow.len()),
+                "wait while they move (dfs resync status); if none does, give the other domains nodes that run and have room",
+            );
+        }
+        let count = domains.count(DomainKind::Machine);
+        let is_development = count == 1 && routing.nodes.values().all(|info| info.address.ip().is_loopback());
+        if (1..REPLICATION_TARGET).contains(&count) && !is_development && !routing.chains.is_empty() {
+            self.add(
+                HealthCode::FewMachines,
+                "",
+                format!("storage nodes are on {count} of the 3 machines that it takes to survive the loss of one"),
+                "add machines until there are three: dfs machine add",
+            );
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Changes the duty of all storage nodes of machines. Each step can be repeated.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use dfs_client::AdminClient;
+use dfs_common::level::REPLICATION_TARGET;
+use dfs_common::wire::meta::{ClusterStatus, NodeAction};
+use dfs_common::{Duty, NodeName, Role, StorageId};
+
+use super::list::servers_in;
+use crate::args::{ClusterArgs, DomainArgs, EmptyingArgs};
+use crate::failure::{Code, Failure, Outcome};
+use crate::{output, status};
+
+/// An action, and what is said after it.
+pub(super) type DutyChange = (NodeAction, &'static str);
+
+pub(super) const UNDRAIN: DutyChange = (NodeAction::Undrain, "the data stays, and new data comes");
+pub(super) const BEGIN_MAINTENANCE: DutyChange = (
+    NodeAction::BeginMaintenance,
+    "no data is copied to others while it is down; afterwards, repeat this with --end",
+);
+pub(super) const END_MAINTENANCE: DutyChange = (NodeAction::EndMaintenance, "the maintenance has ended");
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Goal {
+    Drained,
+    Removed,
+}
+
+fn nodes_among(known: &ClusterStatus, servers: &BTreeSet<NodeName>) -> BTreeSet<StorageId> {
+    known
+        .routing
+        .nodes
+        .keys()
+        .copied()
+        .filter(|&node| servers.contains(&node.into()))
+        .collect()
+}
+
+async fn administer(client: &AdminClient, nodes: &BTreeSet<StorageId>, action: NodeAction) -> Outcome<()> {
+    for &node in nodes {
+        client.administer(node, action).await.map_err(Failure::plain)?;
+    }
+    Ok(())
+}
+
+pub(super) async fn change((action, said): DutyChange, which: &DomainArgs, cluster: &ClusterArgs) -> Outcome {
+    let client = status::connect(cluster).await?;
+    let known = client.status().await?;
+    administer(
+        &client,
+        &nodes_among(&known, &servers_in(&known, &which.names)?),
+        action,
+    )
+    .await?;
+    client.close().await;
+    output::line(&format!("{}: {said}", which.names.join(", ")));
+    Ok(Code::Ok)
+}
+
+pub(super) async fn empty(goal: Goal, arguments: &EmptyingArgs) -> Outcome {
+    let (client, names) = (
+        status::connect(&arguments.cluster).await?,
+        arguments.which.names.join(", "),
+    );
+    let known = client.status().await?;
+    let servers = servers_in(&known, &arguments.which.names)?;
+    if let Some(&server) = servers
+        .iter()
+        .find(|it| goal == Goal::Removed && it.role != Role::Storage)
+    {
+        let machine = status::machine_of(&known, server).unwrap_or_default();
+        return Err(Failure::new(format!(
+            "{machine} runs {server}, which another machine must take over: dfs machine replace {machine}"
+        )));
+    }
+    let nodes = nodes_among(&known, &servers);
+    check_rest(&known, &nodes, arguments)?;
+    if goal == Goal::Drained || arguments.force {
+        administer(&client, &nodes, NodeAction::Drain).await?;
+    }
+    // The chains of a retiring node wait for a third machine, and those of a draining one do not.
+    if goal == Goal::Removed && arguments.force {
+        wait(&client, &nodes, Goal::Drained, &names).await?;
+    }
+    if goal == Goal::Removed {
+        administer(&client, &nodes, NodeAction::Retire).await?;
+    }
+    if arguments.wait {
+        wait(&client, &nodes, goal, &names).await?;
+    }
+    client.close().await;
+    output::line(&match (goal, arguments.wait) {
+        (Goal::Drained, true) => format!("{names}: no data is left there"),
+        (Goal::Drained, false) => format!("{names}: the data moves to other machines; see: dfs resync status"),
+        (Goal::Removed, true) => format!("{names}: removed; the disks can be erased"),
+        (Goal::Removed, false) => {
+            format!("{names}: the data moves to other machines; keep it running while dfs machine list shows it")
+        }
+    });
+    Ok(Code::Ok)
+}
+
+async fn wait(client: &AdminClient, nodes: &BTreeSet<StorageId>, goal: Goal, names: &str) -> Outcome<()> {
+    let steps_left = |known: ClusterStatus| {
+        let members = known
+            .routing
+            .chains
+            .values()
+            .flat_map(|chain| &chain.members)
+            .map(|member| &member.node);
+        let listed = known.routing.nodes.keys().filter(|_| goal == Goal::Removed);
+        members.chain(listed).filter(|node| nodes.contains(node)).count() as u64
+    };
+    let (progress, all) = (
+        dfs_console::Progress::new(&format!("draining {names}")),
+        steps_left(client.status().await?),
+    );
+    while let left @ 1.. = steps_left(client.status().await?) {
+        progress.show(all.saturating_sub(left), all);
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    Ok(())
+}
+
+/// Checks that the other machines can take the data.
+fn check_rest(known: &ClusterStatus, leaving: &BTreeSet<StorageId>, arguments: &EmptyingArgs) -> Outcome<()> {
+    let rest = known
+        .routing
+        .nodes
+        .values()
+        .filter(|info| !leaving.contains(&info.id) && info.duty != Duty::Draining);
+    let machines: BTreeSet<_> = rest
+        .clone()
+        .map(|info| status::machine_of(known, info.id.into()))
+        .collect();
+    let why = if leaving.is_empty() {
+        return Ok(());
+    } else if rest.count() < REPLICATION_TARGET {
+        "fewer than three disks would be left for the three copies; add a machine first: dfs machine add"
+    } else if machines.len() < REPLICATION_TARGET && !arguments.force {
+        "fewer than three machines with disks would be left, and the loss of one could lose data; add one first (dfs \
+         machine add), or accept that with --force"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(why))
+}

@@ -1,0 +1,52 @@
+//! Whole machines: `dfs bootstrap`, `dfs join` with a machine's token, and `dfs machine`.
+
+mod bootstrap;
+mod home;
+mod join;
+mod list;
+mod manage;
+mod services;
+mod setup;
+mod tokens;
+
+pub(crate) use self::bootstrap::bootstrap;
+use self::home::Home;
+pub(crate) use self::join::join;
+use crate::args::MachineVerb;
+use crate::failure::{Code, Outcome};
+use crate::runtime::block_on;
+use crate::stopping;
+
+pub(crate) fn run(verb: &MachineVerb) -> Outcome {
+    match verb {
+        MachineVerb::List(show) => block_on(list::show(show)),
+        MachineVerb::Add {
+            count,
+            disks_only,
+            token,
+        } => {
+            let seat = dfs_common::wire::machines::Seat {
+                spreads_groups: !disks_only,
+                ..Default::default()
+            };
+            block_on(tokens::add(vec![seat; usize::from(*count)], token))
+        }
+        MachineVerb::Replace { name, token } => block_on(tokens::replace(name, token)),
+        MachineVerb::Drain(arguments) => block_on(manage::empty(manage::Goal::Drained, arguments)),
+        MachineVerb::Remove(arguments) => block_on(manage::empty(manage::Goal::Removed, arguments)),
+        MachineVerb::Undrain { which, cluster } => block_on(manage::change(manage::UNDRAIN, which, cluster)),
+        MachineVerb::Maintenance { which, end, cluster } => {
+            let change = if *end {
+                manage::END_MAINTENANCE
+            } else {
+                manage::BEGIN_MAINTENANCE
+            };
+            block_on(manage::change(change, which, cluster))
+        }
+        MachineVerb::OkToStop { which, show } => {
+            block_on(stopping::check(|status| list::servers_in(status, &which.names), show))
+        }
+        MachineVerb::Start(local) => services::start_again(&Home::existing(local.directory.as_deref())?),
+        MachineVerb::Stop(local) => services::stop(&Home::existing(local.directory.as_deref())?).map(|()| Code::Ok),
+    }
+}

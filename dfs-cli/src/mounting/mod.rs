@@ -1,0 +1,307 @@
+//! `dfs mount` and `dfs umount`, also as the helper of mount(8).
+//! A separate process serves the mount: this program again, with `--foreground`.
+
+mod helper;
+mod options;
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::Context;
+use dfs_client::{Client, ClientOptions};
+use dfs_common::{ErrorCode, Role, UserId};
+use dfs_crypto::Keyring;
+use dfs_crypto::certificate::Credentials;
+use dfs_fuse::{Checks, IfInUse, MountError, MountOptions, check_mount_point, resolve_mount_point, unmount};
+pub(crate) use dfs_net::machine::host_name;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::helper::helper_arguments;
+pub(crate) use self::options::Settings;
+use crate::args::{LogArgs, MountArgs, TraceArgs, UmountArgs};
+use crate::config::{self, Loaded};
+use crate::daemon::{self, Log};
+use crate::failure::{Code, Failure, Outcome};
+use crate::guard::Guard;
+use crate::{files, lateness, metrics, moves, output, process, runtime, serve, swap};
+
+/// Between two attempts to reach a cluster that does not answer yet.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// How long a mount's process may take to write its remaining data after the unmount: the client's
+/// own deadline for its last write, and a margin.
+const CLOSE_DEADLINE: Duration = Duration::from_secs(35);
+
+/// How long `dfs umount` waits for the mount's process to send its last changes and to end.
+const UMOUNT_WAIT: Duration = Duration::from_secs(5);
+
+pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) -> Outcome {
+    let mut settings = Settings::of(arguments)?;
+    if settings.is_remount {
+        return remount(settings, arguments);
+    }
+    let loaded = config::find(&arguments.cluster)?;
+    settings.kernel.mount_point = check_mount_point(&arguments.mount_point)?;
+    settings.kernel.source = loaded.path.display().to_string();
+    let is_users = UserId::of(client_credentials(&loaded)?.name()).is_some();
+    settings.kernel.checks = if is_users { Checks::Cluster } else { Checks::Kernel };
+    // Without root, other users get access only if /etc/fuse.conf permits it, so it has to be
+    // requested. On the mount of a user of the cluster, they would act as that user.
+    settings.kernel.allow_other = settings
+        .allow_other
+        .unwrap_or(rustix::process::geteuid().is_root() && !is_users);
+    let token = settings.token.as_deref().map(files::read_text).transpose()?;
+    let (options, metrics_at) = (&settings.kernel, settings.metrics);
+    mount_client(&loaded, &settings, token.clone())?;
+    if let Some(admin) = loaded.admin_key_for_clients() {
+        output::complain(&format!(
+            "{} has the administrator's key, which no mount needs: remove it from this machine",
+            admin.display()
+        ));
+    }
+    if arguments.fake {
+        return Ok(Code::Ok);
+    }
+    if arguments.foreground {
+        metrics::begin_tracing(tracing, "mount", &label(options));
+        return serve(&loaded, &settings, token.as_deref(), arguments);
+    }
+    let mut command = foreground_command(&loaded.path, &options.mount_point)?;
+    if !arguments.options.is_empty() {
+        command.arg("-o").arg(arguments.options.join(","));
+    }
+    if let Some(token) = &settings.token {
+        command.arg("--token").arg(std::path::absolute(token)?);
+    }
+    if let Some(address) = metrics_at {
+        command.arg("--metrics").arg(address.to_string());
+    }
+    if let Some(filter) = &logs.filter {
+        command.arg("--log").arg(filter);
+    }
+    if logs.json {
+        command.arg("--log-json");
+    }
+    if let Some(url) = &tracing.otlp {
+        command.arg("--otlp").arg(url);
+    }
+    if let Some(share) = tracing.trace_share {
+        command.arg("--trace-share").arg(share.to_string());
+    }
+    let default = default_log_file(&options.mount_point);
+    let log = Log::open(logs.file.as_ref().unwrap_or(&default))?;
+    let mut child = log
+        .attach(&mut command)?
+        .spawn()
+        .context("cannot start the mount's process")?;
+    daemon::wait_ready(&mut child, &log)?;
+    Ok(Code::Ok)
+}
+
+/// Changes what the kernel enforces. mount(8) repeats all other options, and those stay as they
+/// are.
+fn remount(mut settings: Settings, arguments: &MountArgs) -> Outcome {
+    settings.kernel.mount_point = resolve_mount_point(&arguments.mount_point)?;
+    if !arguments.fake {
+        dfs_fuse::remount(&settings.kernel)?;
+        if settings.kernel.read_only {
+            crate::sync::make_durable(&settings.kernel.mount_point)?;
+        }
+    }
+    if settings.read.or(settings.write).is_some() {
+        output::complain("a remount changes no levels; for that, unmount and mount again");
+    }
+    Ok(Code::Ok)
+}
+
+/// `~/.local/state/dfs/mount-srv-data.log` for a mount on `/srv/data`.
+fn default_log_file(mount_point: &Path) -> PathBuf {
+    let name = mount_point.to_string_lossy().trim_matches('/').replace('/', "-");
+    files::state_directory().join(format!("mount-{name}.log"))
+}
+
+/// A command that runs this program to serve a mount, in the foreground of its own session.
+pub(crate) fn foreground_command(cluster: &Path, mount_point: &Path) -> Outcome<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command
+        .args(["mount", "--foreground", "--own-session", "--cluster"])
+        .arg(cluster)
+        .arg(mount_point)
+        .env_remove("DFS_CLUSTER")
+        .current_dir("/")
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped());
+    Ok(command)
+}
+
+/// A mount is a client, and its certificate must say so. An error here is clearer than a failed
+/// handshake.
+fn client_credentials(loaded: &Loaded) -> Outcome<Credentials> {
+    let credentials = loaded.credentials()?;
+    let bearer = credentials.name();
+    if matches!(bearer.role, Role::Client | Role::Admin) {
+        return Ok(credentials);
+    }
+    Err(Failure::new(format!(
+        "credentials in {} are {bearer}'s; reading files needs a client's, as dfs init writes them to credentials/",
+        loaded.config.credentials.display()
+    )))
+}
+
+/// Options for a client that can read the contents of files, not only their metadata. `what` is the
+/// part of its label after the host name.
+pub(crate) fn client_options(loaded: &Loaded, what: &str) -> Outcome<ClientOptions> {
+    let credentials = client_credentials(loaded)?;
+    let ring = Keyring::of_member(&loaded.config);
+    let ring = ring.with_context(|| format!("keys in {}", loaded.config.credentials.display()))?;
+    let label = format!("{}:{what}", host_name());
+    Ok(ClientOptions::new(loaded.config.clone(), credentials, ring, label))
+}
+
+fn mount_client(loaded: &Loaded, settings: &Settings, token: Option<String>) -> Outcome<ClientOptions> {
+    let mount = &settings.kernel;
+    let mut options = client_options(loaded, &mount.mount_point.display().to_string())?;
+    // The metadata group does not show conflicts to users of the cluster.
+    options.keeps_both = !mount.read_only && mount.checks == Checks::Kernel;
+    options.token = token;
+    options.read_level = settings.read;
+    options.write_level = settings.write;
+    options.syncs_names = settings.syncs_names;
+    Ok(options)
+}
+
+/// At boot, the network and the servers may come after the mount.
+async fn connect(loaded: &Loaded, settings: &Settings, token: Option<&str>) -> Outcome<Client> {
+    let options = || mount_client(loaded, settings, token.map(str::to_owned));
+    if settings.wait().is_zero() {
+        return Ok(Client::connect(options()?).await?);
+    }
+    let until = tokio::time::Instant::now() + settings.wait();
+    loop {
+        let attempt = tokio::time::timeout_at(until, Client::connect(options()?)).await;
+        let seconds = settings.wait().as_secs();
+        let late = |_| Failure {
+            code: Code::Unreachable,
+            ..Failure::new(format!("the cluster has not answered within {seconds} s"))
+        };
+        match attempt.map_err(late)? {
+            Err(error)
+                if matches!(
+                    error.code,
+                    ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::NotLeader
+                ) =>
+            {
+                tracing::info!(%error, "waiting for the cluster");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            connected => return Ok(connected?),
+        }
+    }
+}
+
+/// Mounts and serves in this process, until the mount is unmounted or a signal stops the process.
+fn serve(loaded: &Loaded, settings: &Settings, token: Option<&str>, arguments: &MountArgs) -> Outcome {
+    // Do not restart after a panic: the programs that use the mount would not survive that. See
+    // `dfs_tasks`.
+    dfs_tasks::watch(|_| {});
+    let protection = swap::protect();
+    let runtime = runtime::runtime()?;
+    runtime.block_on(async {
+        lateness::watch(lateness::MOUNT_PAUSE);
+        let descriptors = runtime::raise_descriptors();
+        let shutdown = serve::on_signal()?;
+        let connected = shutdown.run_until_cancelled(connect(loaded, settings, token)).await;
+        let client = connected.context("stopped before the cluster has answered")??;
+        let mut options = settings.kernel.clone();
+        if client.mapped_host().is_some() {
+            options.checks = Checks::Both;
+            options.allow_other |= rustix::process::geteuid().is_root();
+        }
+        let mut mounted = dfs_fuse::mount(&client, runtime.handle(), &options)?;
+        // Not earlier: an automounter lets only its own process group at the mount point.
+        if arguments.own_session {
+            process::leave_session();
+        }
+        let guard = Guard::start(&options.mount_point).inspect_err(|_| {
+            let _ = unmount(&options.mount_point, IfInUse::Detach);
+        })?;
+        runtime::log_descriptors(descriptors);
+        protection.log();
+        tracing::info!(mount_point = %options.mount_point.display(), "mounted");
+        metrics::export(Role::Client, settings.metrics, client.readings());
+        moves::begin(loaded, loaded.credentials()?.name(), CancellationToken::new());
+        crate::mount_work::begin(client.clone(), label(&options), &shutdown);
+        daemon::say_ready();
+        tokio::select! {
+            result = mounted.ended() => result?,
+            () = shutdown.cancelled() => {
+                // Programs that still use the mount get errors. Others can no longer enter it.
+                let mount_point = options.mount_point.clone();
+                let unmounted = tokio::task::spawn_blocking(move || unmount(&mount_point, IfInUse::Detach)).await;
+                tracing::info!(?unmounted, "unmounted because of a signal");
+            }
+        }
+        shutdown.cancel();
+        drop(guard);
+        let closed = tokio::time::timeout(CLOSE_DEADLINE, client.close()).await;
+        match closed {
+            Ok(Ok(())) => tracing::info!("unmounted, everything is written"),
+            Ok(Err(error)) => return Err(error.context("unmounted, but not everything could be written").into()),
+            Err(_) => return Err(Failure::new("unmounted, but not everything could be written in time")),
+        }
+        Ok(Code::Ok)
+    })
+}
+
+fn label(options: &MountOptions) -> String {
+    format!("{}:{}", host_name(), options.mount_point.display())
+}
+
+pub(crate) fn umount(arguments: &UmountArgs) -> Outcome {
+    let path = resolve_mount_point(&arguments.mount_point)?;
+    let entry = dfs_fuse::mounts::mounted_on(&path)?;
+    let device = match entry {
+        Some(entry) if entry.file_system == dfs_fuse::mounts::FILE_SYSTEM_TYPE => entry.device,
+        Some(entry) => {
+            return Err(Failure::new(format!(
+                "{} is not a mount of dfs but of {}",
+                path.display(),
+                entry.file_system
+            )));
+        }
+        None => return Err(MountError::NotMounted(path).into()),
+    };
+    // A bind mount keeps the process alive.
+    let mounts = dfs_fuse::mounts::mounted()?;
+    let is_last = mounts.iter().filter(|entry| entry.device == device).count() == 1;
+    let server = (is_last && !arguments.force)
+        .then(|| process::server_of(&path))
+        .flatten();
+    match unmount(&path, arguments.force.into()) {
+        Err(MountError::InUse(path)) => return Err(in_use(&path)),
+        other => other?,
+    }
+    if let Some(server) = server.filter(|server| !server.wait_gone(UMOUNT_WAIT)) {
+        output::complain(&format!(
+            "{} is unmounted, but its process {} still runs: it has changes to send, or a container has the mount \
+             too; let it end before you switch this machine off",
+            path.display(),
+            server.pid
+        ));
+    }
+    Ok(Code::Ok)
+}
+
+/// The error for a busy mount, with the processes that use it.
+pub(crate) fn in_use(path: &Path) -> Failure {
+    let users = process::users_of(path);
+    if users.is_empty() {
+        return MountError::InUse(path.to_path_buf()).into();
+    }
+    Failure::new(format!(
+        "{} is busy: used by {}; stop that, or detach it: --force",
+        path.display(),
+        users.join(", ")
+    ))
+}

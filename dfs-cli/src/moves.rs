@@ -1,0 +1,69 @@
+//! Keeps a configuration with `follow_moves` up to date, so that its process finds the cluster
+//! after all servers of the first day have gone.
+
+use std::time::Duration;
+
+use dfs_common::{Error, NodeName};
+use tokio_util::sync::CancellationToken;
+
+use crate::config::{self, Loaded};
+
+const EVERY: Duration = Duration::from_mins(1);
+
+/// The pause after a failure, and while machines are expected to join.
+const SOON: Duration = Duration::from_secs(2);
+
+/// Writes the present addresses of the servers into the file. `Err`: the cluster has not answered.
+pub(crate) async fn follow_once(loaded: &mut Loaded) -> Result<(), Error> {
+    let credentials = dfs_crypto::Credentials::load(&loaded.config.credentials)?;
+    let moved = dfs_client::members::moved_servers(&loaded.config, &credentials).await?;
+    for (server, to) in moved.into_iter().filter(|(server, _)| *server != credentials.name()) {
+        match config::move_server(&loaded.path, server, &to) {
+            Ok(true) => tracing::info!("{} has the new address of {server}, {to}", loaded.path.display()),
+            Ok(false) => {}
+            Err(error) => tracing::debug!("the new address of {server} is not saved: {error:#}"),
+        }
+        loaded.config.set_address(server, to);
+    }
+    Ok(())
+}
+
+/// Whether two servers of a group share an address, as stand-ins do with the first.
+fn awaits_machines(loaded: &Loaded) -> bool {
+    let mut seen = std::collections::BTreeSet::new();
+    loaded
+        .config
+        .servers()
+        .any(|(name, at)| !seen.insert((name.role, at.address.ip())))
+}
+
+/// Follows moves until the cluster refuses this member for good, and returns its reason.
+async fn follow(mut loaded: Loaded, name: NodeName) -> Error {
+    loop {
+        let pause = match follow_once(&mut loaded).await {
+            Err(error) if dfs_net::is_ended(name, &error) => return error,
+            Ok(()) if !awaits_machines(&loaded) => EVERY,
+            _ => SOON,
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Follows moves in the background. When the member's place has ended, that cancels `ended`.
+pub(crate) fn begin(loaded: &Loaded, name: NodeName, ended: CancellationToken) {
+    if !loaded.config.follow_moves {
+        return;
+    }
+    let loaded = loaded.clone();
+    // Making an endpoint can take a while, and must not delay the requests of a server.
+    let work = move || -> std::io::Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let refusal = runtime.block_on(follow(loaded, name));
+        tracing::warn!("{name} has no place in the cluster any more: {}", refusal.detail);
+        ended.cancel();
+        Ok(())
+    };
+    if let Err(error) = std::thread::Builder::new().name("moves".into()).spawn(work) {
+        tracing::warn!(%error, "the configuration does not follow the moves of servers");
+    }
+}

@@ -1,0 +1,111 @@
+//! Follows the storage nodes as they come and go: adds chain tables, and forgets retired nodes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::meta::NodeAction;
+use dfs_common::{Result, RoutingTable, StorageId};
+use dfs_namespace::command::CommandKind;
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info};
+
+use super::Task;
+use crate::service::request_error::RequestError;
+use crate::service::shared::Shared;
+
+const EVERY: Duration = Duration::from_millis(250);
+
+/// The disks of a machine come one after the other, and a table should have them all.
+const QUIET_LOOKS: u32 = 8;
+
+const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(in crate::service) struct Grow;
+
+impl Task for Grow {
+    const NAME: &'static str = "growth";
+
+    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
+        let (mut known, mut looks) = (0, 0);
+        while shutdown.run_until_cancelled(tokio::time::sleep(EVERY)).await.is_some() {
+            let table = Arc::clone(&shared.routing.borrow());
+            let alive = table.nodes.values().filter(|info| info.alive).count();
+            looks = if std::mem::replace(&mut known, alive) == alive {
+                looks + 1
+            } else {
+                0
+            };
+            if shared.leads() && (looks >= QUIET_LOOKS || table.default_table.is_none()) {
+                looks = 0;
+                if let Some(Err(error)) = shutdown.run_until_cancelled(grow(&shared, table)).await {
+                    debug!(%error, "a new chain table is not committed; it is tried again");
+                }
+            }
+        }
+    }
+}
+
+async fn grow(shared: &Shared, table: Arc<RoutingTable>) -> Result<()> {
+    let planning = tokio::task::spawn_blocking(move || dfs_chain::plan_growth(&table));
+    let planned = planning.await.map_err(RequestError::CutOff)?;
+    if let Some(event) = planned {
+        shared
+            .propose(CommandKind::Cluster(vec![event]), PROPOSE_DEADLINE)
+            .await?;
+        let chains = shared.routing.borrow().chains.len();
+        info!(chains, "new files get a larger table of chains");
+    }
+    Ok(())
+}
+
+#[derive(Debug)]
+pub(in crate::service) struct Retire;
+
+impl Task for Retire {
+    const NAME: &'static str = "retirement";
+
+    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
+        let work = async {
+            let mut revoked = BTreeSet::new();
+            loop {
+                tokio::time::sleep(4 * EVERY).await;
+                if shared.leads()
+                    && let Err(error) = retire(&shared, &mut revoked).await
+                {
+                    debug!(%error, "a retired node is not removed yet");
+                }
+            }
+        };
+        shutdown.run_until_cancelled(work).await;
+    }
+}
+
+/// A node without a certificate loses its lease, and cannot register again.
+async fn retire(shared: &Shared, revoked: &mut BTreeSet<StorageId>) -> Result<()> {
+    let table = Arc::clone(&shared.routing.borrow());
+    revoked.retain(|node| table.nodes.get(node).is_some_and(|info| info.is_retiring));
+    let carry_out = |command| {
+        let (asker, command) = (shared.me.into(), Box::new(command));
+        shared.propose(CommandKind::By { asker, command }, PROPOSE_DEADLINE)
+    };
+    for info in table.nodes.values().filter(|info| info.is_retiring) {
+        let node = info.id;
+        if table.chains.values().any(|chain| chain.state_of(node).is_some()) {
+            continue;
+        }
+        if !revoked.contains(&node) {
+            carry_out(CommandKind::Revoke(node.into())).await?;
+            revoked.insert(node);
+        } else if !info.alive {
+            carry_out(CommandKind::Administer {
+                node,
+                action: NodeAction::Remove,
+            })
+            .await?;
+            info!(%node, "a retired storage node is removed");
+        }
+    }
+    Ok(())
+}
