@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, bail};
 
 use crate::run::{self, cargo, harness, planted_in_client, sim};
-use crate::{docs, releases, testing};
+use crate::{docs, package, releases, testing};
 
 struct Long {
     name: &'static str,
@@ -16,7 +16,7 @@ struct Long {
 const ALL: &[Long] = &[
     Long {
         name: "variants",
-        takes: "15 min",
+        takes: "20 min",
         what: "end-to-end tests of which the gate runs a smaller one of the same kind",
         run: |_| testing::variants(),
     },
@@ -82,6 +82,7 @@ const ALL: &[Long] = &[
                 "import::",
                 "kernel::",
                 "administration::",
+                "machines::",
             ];
             ignored_tests(&with(others.map(|module| ["--skip", module]).as_flattened(), more))
         },
@@ -106,6 +107,22 @@ const ALL: &[Long] = &[
         takes: "25 min",
         what: "raises and clears every code of `dfs health` on real clusters",
         run: |more| ignored_tests(&with(&["administration::"], more)),
+    },
+    Long {
+        name: "machines",
+        takes: "35 min",
+        what: "the package, its boot with systemd, the image, an upgrade from 76cfdf84, growth to 24 nodes, long round trips, 1,000 simulated nodes",
+        run: |more| {
+            let (old, image) = (releases::build("76cfdf84")?, package::image()?);
+            crate::tools::install_packagers(&[("lintian", "lintian"), ("systemd-nspawn", "systemd-container")])?;
+            let mut tests = testing::ignored_end_to_end()?;
+            tests
+                .env("DFS_RELEASE", old)
+                .env("DFS_PACKAGE", package::debian()?)
+                .env("DFS_IMAGE", image);
+            run::run(tests.args(with(&["machines::"], more)))?;
+            sim(&with(&["--scale", "50"], &[]))
+        },
     },
     Long {
         name: "observe",

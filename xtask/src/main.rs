@@ -4,6 +4,7 @@
 mod docs;
 mod house;
 mod long;
+mod package;
 mod releases;
 mod run;
 mod scripts;
@@ -24,6 +25,8 @@ const USAGE: &str = "usage: cargo xtask TASK
   e2e [FILTER...]      the end-to-end tests whose names contain a filter, on the optimised dfs
   fix                  formats the code, and applies the fixes that the lints suggest
   house                lists the crates with their dependencies and sizes, and what should shrink
+  package              builds the Debian package, into target/debian
+  image                builds an OCI image of that package, into target/image
   fixture COMMIT [DFS] adds the clusters that this release writes to tests/releases
   sim ...              simulates clusters in virtual time; see: cargo xtask sim --help
   faults ...           injects faults into real processes, from seeds; see: cargo xtask faults --help
@@ -46,6 +49,8 @@ fn main() -> ExitCode {
         ("quick", [package, test]) => testing::quick(package, test),
         ("e2e", _) => testing::end_to_end(more),
         ("fix", []) => fix(),
+        ("package", []) => package::debian().map(|path| eprintln!("the package is {}", path.display())),
+        ("image", []) => package::image().map(|path| eprintln!("the image is {}", path.display())),
         ("house", []) => house::show(),
         ("fixture", [commit]) => releases::add_fixture(commit, None),
         ("fixture", [commit, program]) => releases::add_fixture(commit, Some(program.as_ref())),

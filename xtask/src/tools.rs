@@ -82,7 +82,20 @@ pub(crate) fn check_machine() -> Result<()> {
 }
 
 pub(crate) fn install_packages(lane: Lane) -> Result<()> {
-    let packages = missing_packages();
+    install_with_apt(lane, &missing_packages())
+}
+
+/// Installs cargo-deb, and the packages of those programs that are missing.
+pub(crate) fn install_packagers(programs: &[(&str, &str)]) -> Result<()> {
+    let missing = programs.iter().filter(|(program, _)| !is_installed(program));
+    install_with_apt(Lane::Front, &missing.map(|(_, package)| *package).collect::<Vec<_>>())?;
+    if is_installed("cargo-deb") {
+        return Ok(());
+    }
+    install_crate(Lane::Front, "cargo-deb", "3.8.0")
+}
+
+fn install_with_apt(lane: Lane, packages: &[&str]) -> Result<()> {
     if packages.is_empty() {
         return Ok(());
     }

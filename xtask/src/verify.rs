@@ -47,6 +47,7 @@ const BESIDE_THE_TESTS: &[Step] = &[
     }),
     step("simulator", |lane| {
         lane.run(&mut build_sim())?;
+        lane.run(released("dfs-sim").args(["--scale", "10"]))?;
         lane.run(released("dfs-sim").args(["--seeds", "2000"]))
     }),
 ];
