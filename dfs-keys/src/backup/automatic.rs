@@ -78,7 +78,9 @@ impl KeyService {
             return Ok(None);
         }
         let (header, bytes) = self.make_backup(vault, plan.lock.clone()).await?;
+        let turn = self.backups.turn_at(&path);
         let write = move || {
+            let _turn = turn.lock();
             // Not its parents: one of them may be a mount point that is missing.
             let _ = fs::create_dir(&directory);
             match Backup::read(&path).map(|old| old.header) {

@@ -1,7 +1,8 @@
 //! Which versions the backups have.
 
-use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::backup::BackupState;
@@ -29,6 +30,7 @@ pub(crate) struct Backups {
     pub(crate) credentials: PathBuf,
     pub(super) automatic: watch::Sender<Automatic>,
     pub(super) fetched: Mutex<VecDeque<(UpdateId, Vec<u8>)>>,
+    turns: Mutex<BTreeMap<PathBuf, Arc<Mutex<()>>>>,
 }
 
 impl Backups {
@@ -37,7 +39,16 @@ impl Backups {
             credentials,
             automatic: watch::Sender::default(),
             fetched: Mutex::default(),
+            turns: Mutex::default(),
         }
+    }
+
+    /// Two writers of one file would remove each other's temporary file. Each file has its own
+    /// lock, so that a directory that hangs does not keep backups from another.
+    pub(super) fn turn_at(&self, file: &Path) -> Arc<Mutex<()>> {
+        let mut turns = self.turns.lock();
+        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+        Arc::clone(turns.entry(file.to_owned()).or_default())
     }
 
     pub(super) fn written(&self, vault: &Vault) -> Option<Header> {

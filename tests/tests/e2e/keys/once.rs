@@ -74,6 +74,8 @@ fn copies_of_every_update_change_nothing_more() {
         .into_iter()
         .chain(updates)
         .for_each(&mut send);
+    let backups = cluster.admin(&["keys", "backup", "--list"]).stdout;
+    assert!(backups.contains("automatically"), "{:?}", sent.last());
     assert!(rotate(&cluster, "/").contains("version"));
     let trail = audit(&cluster);
     assert_eq!(trail.matches("rotate-keys").count(), 3, "{trail}");
