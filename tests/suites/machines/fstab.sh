@@ -39,4 +39,4 @@ if grep -qw autofs /proc/filesystems; then
 fi
 
 on 1 dfs machine stop
-fails 'has not answered within 2 s' on 1 mount -t dfs -o wait=2s /etc/dfs/cluster.toml disk1
+fails 'has not answered within 2 s' on 1 mount -t dfs -o wait=2s /etc/dfs/cluster.toml "$(on 1 mktemp -dp /srv)"
