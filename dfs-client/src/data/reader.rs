@@ -79,6 +79,9 @@ impl Mount {
                 let cut = file.inner.lock().cut();
                 let bytes = self.read_once(handle, offset, size, deadline).await?;
                 // What a truncation has removed in the meantime looks like a hole.
+                if handle.mode.direct && bytes.contains(&0) {
+                    self.refresh(file, deadline).await?;
+                }
                 if file.inner.lock().cut() == cut || !bytes.contains(&0) {
                     return Ok(bytes);
                 }
