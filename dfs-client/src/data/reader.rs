@@ -65,11 +65,6 @@ impl Mount {
             if size == 0 {
                 return Ok(Bytes::new());
             }
-            if handle.mode.direct {
-                // As on a local disk, a direct read must not return bytes that others cannot see
-                // yet, and that may still be lost.
-                self.drain(file, deadline).await?;
-            }
             if handle.mode.direct || handle.mode.append {
                 // The kernel does not ask for the attributes first, as it does for reads through
                 // its page cache.
@@ -108,6 +103,10 @@ impl Mount {
         }
         let size = u64::from(size).min(length - offset);
         if handle.mode.direct {
+            // As on a local disk, a direct read must not return bytes that others cannot see yet,
+            // and that may still be lost. The length counts buffered writes, so it was taken first.
+            self.drain(file, deadline).await?;
+            let size = size.min(file.inner.lock().length().saturating_sub(offset));
             return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
         }
         let (pieces, moment) = {

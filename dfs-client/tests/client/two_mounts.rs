@@ -121,3 +121,55 @@ async fn a_late_release_does_not_end_the_lock_of_the_next_owner_with_that_number
     }
     lock(&there, theirs, LockFamily::Flock).await.unwrap();
 }
+
+/// As with `echo ... > file` in a loop.
+#[tokio::test(start_paused = true)]
+async fn a_direct_read_beside_a_truncation_and_a_new_write_gets_no_zeros() {
+    let cluster = Cluster::start(1, Servers::NEW, false);
+    let ((here, _), (there, _)) = (mount(&cluster, 1).await, mount(&cluster, 2).await);
+    let file = name("file");
+    let (file, _) = here
+        .create(ROOT, InodeId::ROOT, &file, 0o644, IfExists::Fail)
+        .await
+        .unwrap();
+    let truncate = OpenMode {
+        write: true,
+        truncate: true,
+        ..OpenMode::default()
+    };
+    let direct = OpenMode {
+        read: true,
+        direct: true,
+        ..OpenMode::default()
+    };
+    let done = CancellationToken::new();
+    let rewrite = async {
+        for round in 0..100 {
+            let (_, handle, _) = here.open(file.inode, truncate).await.unwrap();
+            for part in 0..2 {
+                tokio::time::sleep(Duration::from_millis(round % 4)).await;
+                here.write(handle, part * 4096, vec![1; 4096].into()).await.unwrap();
+            }
+            here.flush(handle).await.unwrap();
+            here.release(handle).unwrap();
+        }
+        done.cancel();
+    };
+    let read = async |client: &Client| {
+        let (_, handle, _) = client.open(file.inode, direct).await.unwrap();
+        let mut bytes = 0;
+        while !done.is_cancelled() {
+            let found = client.read(handle, 0, 16_384).await.unwrap();
+            assert_eq!(
+                found.iter().position(|&byte| byte == 0),
+                None,
+                "of {} bytes",
+                found.len()
+            );
+            bytes += found.len();
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        assert!(bytes > 0);
+    };
+    tokio::join!(rewrite, read(&here), read(&there));
+}
