@@ -126,6 +126,8 @@ const TEST_ARROWS: &[(&str, &str)] = &[
     // They compare what a mount predicts with what the metadata group does.
     ("dfs-client", "dfs-namespace"),
     ("dfs-client", "dfs-audit"),
+    // The simulator of mounts runs the real service.
+    ("dfs-client", "dfs-meta"),
 ];
 
 /// Modules with decision logic: files, or folders with everything in them.

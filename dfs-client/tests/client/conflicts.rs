@@ -371,7 +371,12 @@ async fn a_merge_is_void_when_the_file_was_written_meanwhile() {
 async fn without_its_file_a_conflict_is_over() {
     let setup = setup(ConflictPolicy::Application).await;
     let mut entry = setup.entry();
-    setup.cluster.world.lock().inodes.remove(&setup.inode);
+    setup
+        .cluster
+        .world
+        .lock()
+        .lies
+        .insert(setup.inode, Err(ErrorCode::StaleInode.into()));
     let unlinked = setup.client.resolve(&entry, Choice::Both, "a test").await.unwrap_err();
     entry.path = None;
     let nameless = setup

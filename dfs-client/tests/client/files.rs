@@ -6,10 +6,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::fake::{CHUNK_SIZE, Cluster};
+use crate::harness::group::ADMIN;
 use bytes::Bytes;
 use dfs_client::{Client, IfExists, OpenMode, SyncScope};
-use dfs_common::wire::namespace::{Caller, FileKind, SetAttributes, SetTime};
-use dfs_common::{Error, ErrorCode, FileHandleId, InodeId, StorageId, Timestamp, ValidName, VolumeId};
+use dfs_common::wire::meta::{MetaResponse, Update};
+use dfs_common::wire::namespace::{Caller, SetAttributes, SetTime};
+use dfs_common::{
+    Error, ErrorCode, FileHandleId, InodeId, StorageId, Timestamp, ValidName, VolumeChange, VolumeId, VolumeLimits,
+};
+use dfs_namespace::command::CommandKind;
 
 const ROOT: Caller = Caller { uid: 0, gid: 0 };
 const READ: OpenMode = OpenMode {
@@ -149,6 +154,7 @@ async fn random_operations_match_an_array() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_mounts_write_different_bytes_of_one_block() {
     let mut setup = setup().await;
+    setup.cluster.world.lock().refuses_write_leases = true;
     let (a, b) = (setup.client().await, setup.client().await);
     let (inode, ha) = create(&a, "shared").await;
     a.write(ha, 0, Bytes::from(vec![0; 4096])).await.unwrap();
@@ -358,7 +364,12 @@ async fn an_expired_session_ends_its_handles_and_a_new_one_goes_on() {
     let (inode, handle) = create(&client, "outlived").await;
     client.write(handle, 0, Bytes::from_static(b"kept")).await.unwrap();
     client.flush(handle).await.unwrap();
-    setup.cluster.world.lock().sessions.clear();
+    let service = &setup.cluster.service;
+    let evict = Update::EvictSession(service.state().sessions().unwrap()[0].session).once();
+    let answer = service.answer(ADMIN, evict, Duration::from_secs(5)).await;
+    assert_eq!(answer, MetaResponse::Administered);
+    // A change finds out that the session has ended, and is made in the next one.
+    create(&client, "later").await;
     assert_eq!(client.attributes(inode).await.unwrap().length_bytes, 4);
     let error = client.read(handle, 0, 4).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::SessionExpired, "{error}");
@@ -679,8 +690,8 @@ async fn keys_that_a_metadata_server_swaps_are_refused() {
         writer.release(handle).unwrap();
         inodes.push(inode);
     }
-    let truth = setup.cluster.world.lock().inodes[&inodes[0]].clone();
-    let other = setup.cluster.world.lock().inodes[&inodes[1]].file.clone().unwrap();
+    let truth = writer.attributes(inodes[0]).await.unwrap();
+    let other = writer.attributes(inodes[1]).await.unwrap().file.unwrap();
     let mut lies = [truth.clone(), truth.clone(), truth.clone()];
     lies[0].file.as_mut().unwrap().key = other.key;
     lies[1].file.as_mut().unwrap().data = other.data;
@@ -688,12 +699,12 @@ async fn keys_that_a_metadata_server_swaps_are_refused() {
     // The writer has both ciphers in its cache; the other client has none.
     for client in [writer, setup.client().await] {
         for lie in &lies {
-            setup.cluster.world.lock().inodes.insert(truth.inode, lie.clone());
+            setup.cluster.world.lock().lies.insert(truth.inode, Ok(lie.clone()));
             let refused = client.open(truth.inode, READ).await.unwrap_err();
             assert_eq!(refused.code, ErrorCode::Corrupt, "{refused}");
             assert!(refused.detail.contains("was not made for data"), "{refused}");
         }
-        setup.cluster.world.lock().inodes.insert(truth.inode, truth.clone());
+        setup.cluster.world.lock().lies.clear();
         assert_eq!(whole(&client, truth.inode).await, b"secret");
     }
 }
@@ -702,15 +713,17 @@ async fn keys_that_a_metadata_server_swaps_are_refused() {
 async fn a_create_is_repeated_only_if_the_volume_of_its_directory_was_unknown() {
     let mut setup = setup().await;
     let client = setup.client().await;
-    // The fake group has no mkdir.
-    let (directory, _) = create(&client, "volume").await;
+    let directory = client
+        .mkdir(ROOT, InodeId::ROOT, &name("volume"), 0o755)
+        .await
+        .unwrap()
+        .inode;
+    let change = VolumeChange::Limits(VolumeLimits::default());
     setup
         .cluster
-        .world
-        .lock()
-        .inodes
-        .entry(directory)
-        .and_modify(|it| (it.kind, it.file, it.volume) = (FileKind::Directory, None, VolumeId::FIRST));
+        .service
+        .submit(CommandKind::ChangeVolume { directory, change })
+        .unwrap();
     let informed = setup.client().await;
     informed.lookup(InodeId::ROOT, &name("volume")).await.unwrap();
     for (client, text, requests) in [(&client, "a", 2), (&client, "b", 1), (&informed, "c", 1)] {

@@ -37,8 +37,7 @@ fn explain(program: &Program) -> String {
             .map(|wrong| wrong.kind())
     };
     let first = kind(program);
-    // A failure may depend on which task runs first, so it must occur every time.
-    let fails = |candidate: &Program| (0..2).all(|_| kind(candidate) == first);
+    let fails = |candidate: &Program| kind(candidate) == first;
     let small = match &first {
         Some(_) => shrink(program, fails),
         None => program.clone(),
@@ -82,27 +81,16 @@ fn random_programs_do_what_the_documents_say() {
     assert!(kinds.is_empty(), "{failed} of {done} programs failed");
 }
 
-/// The same seed gives the same run, so that a failure can be examined. This may take several
-/// tries: tokio wakes the tasks that wait for one `watch` in a random order, and only its unstable
-/// interface accepts a seed for that order.
+/// Otherwise a failure could not be examined.
 #[test]
 fn the_same_seed_does_the_same() {
-    const TRIES: usize = 8;
-
-    let count = from_environment("MODEL_TWICE", seeds(100).max(20));
-    let differ: Vec<u64> = (1..=count)
-        .filter(|&seed| {
-            let program = program::random(seed);
-            let log = || run(&program, servers(&program), true).log;
-            let first = log();
-            (0..TRIES).all(|_| log() != first)
-        })
-        .collect();
-    assert!(
-        differ.len() as u64 * 20 <= count,
-        "{} of {count} programs went differently {TRIES} times more: {differ:?}",
-        differ.len()
-    );
+    for seed in 1..=from_environment("MODEL_TWICE", seeds(100).max(20)) {
+        let program = program::random(seed);
+        let log = || run(&program, servers(&program), true).log;
+        let (first, second) = (log(), log());
+        assert_eq!(first.iter().zip(&second).find(|(a, b)| a != b), None, "seed {seed}");
+        assert_eq!(first.len(), second.len(), "seed {seed}");
+    }
 }
 
 /// Each bug that can be planted in the client is found. Prints how many programs that took. Needs

@@ -18,10 +18,10 @@ use super::denials::Denials;
 use super::key_reports::KeyReports;
 use super::leases::Caching;
 use super::opens::Opens;
-use super::owner::Owner;
+use super::owner::{Nodes, Owner};
 use super::reports::Reports;
 use super::running::Running;
-use super::shared::{Applied, Shared, StorageCaller};
+use super::shared::{Applied, LongReads, Shared, StorageCaller};
 use super::silences::Silences;
 use super::tasks;
 use super::tasks::access::Access;
@@ -41,7 +41,8 @@ pub(super) struct Parts {
     pub(super) me: MetaId,
     pub(super) clock: Arc<Clock>,
     pub(super) consensus: Arc<dyn Consensus>,
-    pub(super) state: Arc<dyn Applied>,
+    pub(super) state: Arc<Applied>,
+    pub(super) long_reads: LongReads,
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
     pub(super) storage: Arc<dyn StorageCaller>,
     pub(super) damage: Vec<MetaDamage>,
@@ -51,7 +52,7 @@ pub(super) struct Parts {
 }
 
 /// Starts the background tasks and returns what requests need.
-pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &CancellationToken) -> Arc<Shared> {
+pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown: &CancellationToken) -> Arc<Shared> {
     let (owner, asks) = mpsc::channel(QUEUE_MAX);
     let (usage, usage_seen) = watch::channel(StatFs::default());
     let shared = Arc::new(Shared {
@@ -60,6 +61,7 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
         clock: parts.clock,
         consensus: parts.consensus,
         state: parts.state,
+        long_reads: parts.long_reads,
         routing: parts.routing,
         usage: usage_seen,
         routes: super::routes::Routes::default(),
@@ -83,17 +85,19 @@ pub(super) fn assemble(parts: Parts, tasks: &TaskTracker, shutdown: &Cancellatio
         witness: parts.witness,
         key_reports: parts.key_reports.into(),
     });
-    tasks::spawn(tasks, Owner { asks, usage }, &shared, shutdown);
+    tasks::spawn(tasks, Owner { asks, usage, nodes }, &shared, shutdown);
     tasks::spawn(tasks, Expire, &shared, shutdown);
     tasks::spawn(tasks, Access, &shared, shutdown);
     tasks::spawn(tasks, Purge, &shared, shutdown);
     tasks::spawn(tasks, EmptyTrash, &shared, shutdown);
-    tasks::spawn(tasks, Deaths, &shared, shutdown);
-    tasks::spawn(tasks, Grow, &shared, shutdown);
-    tasks::spawn(tasks, Retire, &shared, shutdown);
     tasks::spawn(tasks, Refusals, &shared, shutdown);
     tasks::spawn(tasks, RecordOpens, &shared, shutdown);
     tasks::spawn(tasks, Checkpoints, &shared, shutdown);
-    tasks::spawn(tasks, WatchHealth, &shared, shutdown);
+    if nodes == Nodes::Supervised {
+        tasks::spawn(tasks, Deaths, &shared, shutdown);
+        tasks::spawn(tasks, Grow, &shared, shutdown);
+        tasks::spawn(tasks, Retire, &shared, shutdown);
+        tasks::spawn(tasks, WatchHealth, &shared, shutdown);
+    }
     shared
 }

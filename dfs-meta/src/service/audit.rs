@@ -36,7 +36,7 @@ pub(super) async fn answer(shared: &Arc<Shared>, request: AuditRequest, time: Du
             Ok(AuditAnswer::Paths(paths))
         }
         AuditRequest::Settings => Ok(AuditAnswer::Settings(shared.state.audit_settings()?)),
-        AuditRequest::Days => shared.state.audit_days().map(AuditAnswer::Days),
+        AuditRequest::Days => Ok(AuditAnswer::Days(shared.state.audit_days()?)),
         AuditRequest::Checkpoint => {
             shared.propose(CommandKind::Checkpoint, time).await?;
             let checkpoint = shared.state.audit_checkpoint()?;
@@ -81,11 +81,11 @@ pub(super) async fn sign_last(shared: &Shared) -> Result<Option<(Note, Vec<u8>)>
     let Some(witness) = shared.witness.clone() else {
         return Ok(None);
     };
-    let sign = move |state: &dyn Applied| {
+    let sign = move |state: &Applied| -> Result<_> {
         let Some(next) = state.audit_checkpoint()? else {
             return Ok(None);
         };
-        let note = witness.sign(&next, |signed| state.audit_continues(signed, &next))?;
+        let note = witness.sign(&next, |signed| Ok(state.audit_continues(signed, &next)?))?;
         Ok(Some((note, witness.certificate().to_vec())))
     };
     shared.blocking(sign).await

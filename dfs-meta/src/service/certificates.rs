@@ -118,5 +118,5 @@ pub(super) async fn revoke(shared: &Shared, by: Requester, name: NodeName, time:
 
 pub(super) async fn list(shared: &Shared) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
-    shared.state.revoked().map(MetaResponse::Revoked)
+    Ok(MetaResponse::Revoked(shared.state.revoked()?))
 }

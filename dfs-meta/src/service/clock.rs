@@ -41,10 +41,18 @@ impl Moment {
     }
 }
 
+/// When the clock for leases began.
+#[derive(Clone, Copy, Debug)]
+enum Start {
+    System(BootInstant),
+    /// On the runtime's clock, which a test may pause and advance.
+    Runtime(tokio::time::Instant),
+}
+
 /// Reads the clocks for the whole server.
 #[derive(Debug)]
 pub(super) struct Clock {
-    start: BootInstant,
+    start: Start,
     /// Readings of the other metadata servers' clocks.
     others: Arc<Mutex<Clocks>>,
     /// Time of the last command that was proposed or applied here.
@@ -54,14 +62,25 @@ pub(super) struct Clock {
 impl Clock {
     pub(super) fn new(others: Arc<Mutex<Clocks>>) -> Self {
         Self {
-            start: BootInstant::now(),
+            start: Start::System(BootInstant::now()),
             others,
             newest: Mutex::new(None),
         }
     }
 
+    pub(super) fn of_runtime() -> Self {
+        Self {
+            start: Start::Runtime(tokio::time::Instant::now()),
+            ..Self::new(Arc::default())
+        }
+    }
+
     pub(super) fn now(&self) -> Moment {
-        Moment::from_ms(self.start.elapsed().as_millis() as u64)
+        let elapsed = match self.start {
+            Start::System(start) => start.elapsed(),
+            Start::Runtime(start) => start.elapsed(),
+        };
+        Moment::from_ms(elapsed.as_millis() as u64)
     }
 
     /// Time for the next command; see [`Clocks::time`]. It does not run backwards because of the

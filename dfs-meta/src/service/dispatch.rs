@@ -152,7 +152,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             limit,
         } => trash::list(shared, (session, top), after, limit).await,
         MetaRequest::MovedServers => super::machines::moved(shared).map(MetaResponse::MovedServers),
-        MetaRequest::KeyServers => shared.state.moved_key_servers().map(MetaResponse::KeyServers),
+        MetaRequest::KeyServers => Ok(MetaResponse::KeyServers(shared.state.moved_key_servers()?)),
         // Every server answers these, whether it leads or not; see `answer`.
         MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {
             Err(ErrorCode::BadMessage.into())

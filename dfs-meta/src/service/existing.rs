@@ -75,7 +75,7 @@ impl Shared {
         let mut names = request.files.clone();
         names.truncate(HELD_TOGETHER);
         let limit = others.min(HELD_TOGETHER - names.len());
-        self.blocking(move |state| {
+        self.blocking(move |state| -> Result<_> {
             let mut found = state.find(directory, &names)?;
             if let Some(last) = names.last().filter(|_| limit > 0) {
                 let following = state.names(directory, Some(last), limit + 1)?;

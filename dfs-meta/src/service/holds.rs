@@ -68,7 +68,7 @@ impl Shared {
     /// answer.
     pub(super) async fn end_hold(&self, hold: Hold, until: Instant) -> Result<()> {
         let term = self.consensus.leadership().borrow().term;
-        let since = self.wants.note(hold, term);
+        let since = self.wants.note(hold, term, self.clock.now());
         let mut looks = LOOKS;
         loop {
             if !self.state.is_held(hold)? {
@@ -79,7 +79,7 @@ impl Shared {
             if !now.is_self || now.term != term {
                 return Err(not_leader());
             }
-            if since.elapsed() >= Duration::from_millis(HOLD_TAKEN_MS) {
+            if self.clock.now().since(since) >= HOLD_TAKEN_MS {
                 warn!(
                     session = hold.session.0,
                     "the mount of this session did not give up what it holds within {HOLD_TAKEN_MS} ms; it is taken. \

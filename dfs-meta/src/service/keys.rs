@@ -91,7 +91,7 @@ pub(super) async fn answer(
         KeyServerRequest::Behind(announcement) => return behind(shared, announcement).await,
         KeyServerRequest::KeyOf(inode) => {
             shared.consensus.read_barrier().await?;
-            return shared.state.key_of(inode).map(KeyServerAnswer::KeyOf);
+            return Ok(KeyServerAnswer::KeyOf(shared.state.key_of(inode)?));
         }
         KeyServerRequest::Scan {
             volume,
@@ -99,13 +99,14 @@ pub(super) async fn answer(
             inodes,
         } => {
             shared.consensus.read_barrier().await?;
-            return shared
+            let (files, next) = shared
                 .blocking(move |state| state.wrapped_by(volume, &versions, inodes))
-                .await;
+                .await?;
+            return Ok(KeyServerAnswer::Files { files, next });
         }
         KeyServerRequest::Announce => {
             shared.administer(CommandKind::Keys(KeyCommand::Announce), time).await?;
-            return shared.state.key_announcement().map(KeyServerAnswer::Announced);
+            return Ok(KeyServerAnswer::Announced(shared.state.key_announcement()?));
         }
         KeyServerRequest::Permit { asker, claim } => {
             permit(shared, asker, claim, time).await.inspect_err(|error| {
@@ -122,7 +123,7 @@ pub(super) async fn answer(
     };
     shared.administer(command, time).await?;
     range_of.map_or(Ok(KeyServerAnswer::Done), |volume| {
-        shared.state.kek_range(volume).map(KeyServerAnswer::Range)
+        Ok(KeyServerAnswer::Range(shared.state.kek_range(volume)?))
     })
 }
 

@@ -1,7 +1,6 @@
 //! The metadata server as a process: data directory, consensus, state, requests and background
 //! tasks.
 
-mod applied;
 mod ask;
 mod asker;
 mod assembly;
@@ -47,6 +46,7 @@ mod servers;
 mod sessions;
 mod shared;
 mod silences;
+mod solo;
 mod status;
 mod surveying;
 mod tasks;
@@ -66,3 +66,7 @@ pub use data_directory::check_format;
 pub use error::StartError;
 pub use leader::{Leases, Moves, Quorum, Survey, Weights};
 pub use server::{MetaOptions, MetaServer};
+#[doc(hidden)]
+pub use shared::StorageCaller;
+#[doc(hidden)]
+pub use solo::SoloService;

@@ -309,7 +309,7 @@ async fn read_marked(
         let answers = if is_long {
             let reads = Arc::clone(reads);
             shared
-                .blocking(move |state| Ok(state.read(session, &reads, usage)))
+                .blocking(move |state| Result::<_>::Ok(state.read(session, &reads, usage)))
                 .await?
         } else {
             shared.state.read(session, reads, usage)

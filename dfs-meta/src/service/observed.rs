@@ -9,24 +9,22 @@ use dfs_common::{MetaId, RoutingTable, codec};
 use tokio::sync::watch;
 
 use super::clock::Clock;
-
+use super::shared::Applied;
 use dfs_consensus::{MachineError, Replaced, RowSink, RowSource, StateMachine};
 use dfs_namespace::command::Command;
-use dfs_namespace::state::State;
-use dfs_namespace::store::Store;
 
 #[derive(Debug)]
-pub(super) struct Observed<S: Store> {
-    state: Arc<State<S>>,
+pub(super) struct Observed {
+    state: Arc<Applied>,
     clock: Arc<Clock>,
     members: BTreeMap<MetaId, SocketAddr>,
     replaced: Replaced,
     routing: watch::Sender<Arc<RoutingTable>>,
 }
 
-impl<S: Store> Observed<S> {
+impl Observed {
     pub(super) fn new(
-        state: Arc<State<S>>,
+        state: Arc<Applied>,
         clock: Arc<Clock>,
         members: BTreeMap<MetaId, SocketAddr>,
         replaced: Replaced,
@@ -66,7 +64,7 @@ impl<S: Store> Observed<S> {
     }
 }
 
-impl<S: Store> StateMachine for Observed<S> {
+impl StateMachine for Observed {
     fn apply(&self, commands: &[&[u8]], position: &[u8]) -> Result<Vec<Vec<u8>>, MachineError> {
         // Bytes that do not decode come from another version of this program. If this server
         // skipped a command that others apply, their states would differ. So it stops.

@@ -56,11 +56,20 @@ const RESTING_CHAINS_A_MS: u64 = 32;
 
 type Proposal = BoxFuture<'static, Result<()>>;
 
+/// Whether the leader decides which storage nodes serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Nodes {
+    Supervised,
+    /// They send no heartbeats, and a test submits their events.
+    Scripted,
+}
+
 /// The task that owns the leader's soft state; see the module documentation.
 #[derive(Debug)]
 pub(super) struct Owner {
     pub(super) asks: mpsc::Receiver<Ask>,
     pub(super) usage: watch::Sender<StatFs>,
+    pub(super) nodes: Nodes,
 }
 
 /// Why a report about the end of a resync is refused.
@@ -174,7 +183,7 @@ impl Task for Owner {
                 }
                 // Both look at every node, so they must not follow every heartbeat of many.
                 let now = shared.clock.now();
-                if now >= term.next_look {
+                if now >= term.next_look && self.nodes == Nodes::Supervised {
                     term.next_look = now.after_ms(table.nodes.len() as u64 / NODES_A_MS);
                     self.publish_usage(&term.leader, &table);
                     term.propose(&shared);

@@ -24,6 +24,8 @@ use super::error::{StartError, Stopped};
 use super::key_reports::KeyReports;
 use super::metrics;
 use super::observed::Observed;
+use super::owner::Nodes;
+use super::shared::{Applied, LongReads};
 
 use super::shared::Shared;
 use super::wire::{Requests, ToStorage};
@@ -36,7 +38,7 @@ use dfs_consensus::{
     reset_for_rebuild,
 };
 use dfs_namespace::NameHash;
-use dfs_namespace::state::State;
+use dfs_namespace::store::StoreError;
 
 /// The applied state. A commit returns when it is in memory; sled receives it a moment later.
 type MetaStore = WriteBack<SledStore>;
@@ -85,7 +87,7 @@ pub struct MetaServer {
     me: MetaId,
     endpoint: Endpoint,
     engine: Arc<RaftConsensus>,
-    state: Arc<State<MetaStore>>,
+    store: Arc<MetaStore>,
     shared: Arc<Shared>,
     room: Arc<Room>,
     tasks: TaskTracker,
@@ -158,12 +160,12 @@ impl MetaServer {
         }
         self.engine.shutdown().await;
         self.endpoint.close().await;
-        let state = Arc::clone(&self.state);
+        let store = Arc::clone(&self.store);
         // The log already makes commands durable. This makes the next start quick.
         match tokio::task::spawn_blocking(move || {
-            state.store().drain()?;
-            state.store().below().flush()?;
-            state.store().below().digest()
+            store.drain()?;
+            store.below().flush()?;
+            store.below().digest()
         })
         .await
         {
@@ -217,7 +219,8 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
             me,
             clock: Arc::clone(&base.clock),
             consensus: Arc::clone(&engine.consensus) as Arc<dyn Consensus>,
-            state: Arc::clone(&engine.state) as Arc<_>,
+            state: engine.state,
+            long_reads: LongReads::OnOtherThreads,
             routing: engine.machine.routing(),
             storage: Arc::new(ToStorage {
                 endpoint: base.endpoint.clone(),
@@ -227,6 +230,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
             key_reports: KeyReports::new(&options.config),
             credentials: Some(options.credentials.clone()),
         },
+        Nodes::Supervised,
         &tasks,
         &stop,
     );
@@ -246,7 +250,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         me,
         endpoint: base.endpoint,
         engine: engine.consensus,
-        state: engine.state,
+        store: engine.store,
         shared,
         room,
         tasks,
@@ -312,8 +316,9 @@ struct Base {
 }
 
 struct Engine {
-    state: Arc<State<MetaStore>>,
-    machine: Arc<Observed<MetaStore>>,
+    store: Arc<MetaStore>,
+    state: Arc<Applied>,
+    machine: Arc<Observed>,
     consensus: Arc<RaftConsensus>,
 }
 
@@ -323,7 +328,7 @@ impl Base {
     async fn open_engine(&self, data: &DataDirectory) -> Result<Engine, StartError> {
         let mut attempt = 1;
         loop {
-            let state = Arc::new(self.open_state(data).await?);
+            let (store, state) = self.open_state(data).await?;
             let service_report = Arc::new(Mutex::new(self.report.clone()));
             let machine = Arc::new(Observed::new(
                 Arc::clone(&state),
@@ -354,6 +359,7 @@ impl Base {
                     Ok(consensus) => {
                         self.note_snapshots(&data.consensus());
                         return Ok(Engine {
+                            store,
                             state,
                             machine,
                             consensus,
@@ -373,7 +379,7 @@ impl Base {
             } else {
                 warn!(error = %failure, "the applied state is deleted and rebuilt");
             }
-            drop((state, machine));
+            drop((store, state, machine));
             tokio::time::sleep(SLED_RELEASE).await;
             data.drop_state()?;
         }
@@ -401,7 +407,7 @@ impl Base {
         }
     }
 
-    async fn open_state(&self, data: &DataDirectory) -> Result<State<MetaStore>, StartError> {
+    async fn open_state(&self, data: &DataDirectory) -> Result<(Arc<MetaStore>, Arc<Applied>), StartError> {
         match self.try_state(data).await {
             Ok(state) => Ok(state),
             Err(e) => {
@@ -414,16 +420,14 @@ impl Base {
         }
     }
 
-    async fn try_state(&self, data: &DataDirectory) -> Result<State<MetaStore>, StartError> {
+    async fn try_state(&self, data: &DataDirectory) -> Result<(Arc<MetaStore>, Arc<Applied>), StartError> {
         let (directory, cluster) = (data.state(), self.cluster);
         let (sealer, hasher) = (Sealed(self.sealer()?), Names(self.key.name_hasher()));
         let room = Arc::clone(&self.room);
-        let opening = move || {
-            State::open(
-                WriteBack::new(SledStore::open(&directory, sealer)?, room)?,
-                hasher,
-                cluster,
-            )
+        let opening = move || -> Result<_, StoreError> {
+            let store = Arc::new(WriteBack::new(SledStore::open(&directory, sealer)?, room)?);
+            let state = Applied::open(Arc::clone(&store) as _, hasher, cluster)?;
+            Ok((store, Arc::new(state)))
         };
         match tokio::task::spawn_blocking(opening).await {
             Ok(opened) => opened.map_err(|e| StartError::State(e.into())),

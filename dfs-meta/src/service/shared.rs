@@ -14,7 +14,6 @@ use dfs_common::{
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
-pub(super) use super::applied::Applied;
 use super::ask::Ask;
 use super::asker;
 use super::clock::Clock;
@@ -34,10 +33,23 @@ use super::wants::{LockWants, Wants};
 use super::witness::Witness;
 use dfs_consensus::Consensus;
 use dfs_namespace::command::{Command, CommandKind, Outcome};
+use dfs_namespace::state::State;
+use dfs_namespace::store::Store;
+
+/// The applied state, whichever store is below. Its methods may block on a read from the disk.
+pub(super) type Applied = State<Arc<dyn Store>>;
+
+/// Where the reads run that may take long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LongReads {
+    OnOtherThreads,
+    /// Other threads would make a simulation depend on the operating system.
+    InPlace,
+}
 
 /// Calls to storage nodes.
 #[async_trait]
-pub(super) trait StorageCaller: Send + Sync + 'static {
+pub trait StorageCaller: Send + Sync + 'static {
     async fn call(
         &self,
         node: StorageId,
@@ -60,7 +72,8 @@ pub(super) struct Shared {
     pub(super) me: MetaId,
     pub(super) clock: Arc<Clock>,
     pub(super) consensus: Arc<dyn Consensus>,
-    pub(super) state: Arc<dyn Applied>,
+    pub(super) state: Arc<Applied>,
+    pub(super) long_reads: LongReads,
     /// The routing table as last applied here, with the addresses of the metadata servers.
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
     pub(super) usage: watch::Receiver<StatFs>,
@@ -149,12 +162,15 @@ impl Shared {
     }
 
     /// Runs a read that may block on the disk, on a thread that may block.
-    pub(super) async fn blocking<T: Send + 'static>(
+    pub(super) async fn blocking<T: Send + 'static, E: Into<Error>>(
         &self,
-        what: impl FnOnce(&dyn Applied) -> Result<T> + Send + 'static,
+        what: impl FnOnce(&Applied) -> Result<T, E> + Send + 'static,
     ) -> Result<T> {
+        if self.long_reads == LongReads::InPlace {
+            return what(&self.state).map_err(Into::into);
+        }
         let state = Arc::clone(&self.state);
-        tokio::task::spawn_blocking(move || what(state.as_ref()))
+        tokio::task::spawn_blocking(move || what(&state).map_err(Into::into))
             .await
             .map_err(RequestError::CutOff)?
     }

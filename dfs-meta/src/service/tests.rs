@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -20,20 +20,12 @@ use dfs_common::{
     RoutingTable, RoutingVersion, SequenceNumber, SessionId, StorageId, StoreId, ValidName,
 };
 use parking_lot::Mutex;
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use super::assembly::{Parts, assemble};
-use super::clock::Clock;
-use super::observed::Observed;
-use super::shared::{Shared, StorageCaller};
+use super::owner::Nodes;
+use super::shared::{LongReads, Shared, StorageCaller};
+use super::solo::{Setup, SoloEngine, SoloService, leading};
 use super::{asker, dispatch};
-use dfs_consensus::Replaced;
-use dfs_consensus::{Consensus, ConsensusError, ConsensusStatus, Leadership, StateMachine};
-use dfs_namespace::NameHash;
-use dfs_namespace::state::State;
-use dfs_namespace::store::MemoryStore;
+use dfs_consensus::Leadership;
 
 mod audit;
 mod caching;
@@ -41,84 +33,6 @@ mod greed;
 mod leading;
 mod sessions;
 mod updates;
-
-struct Hash;
-
-impl NameHash for Hash {
-    fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {
-        let mut hash = [0; 16];
-        let digest = blake3::hash(&[&parent.0.to_le_bytes()[..], name].concat());
-        hash.copy_from_slice(&digest.as_bytes()[..16]);
-        hash
-    }
-}
-
-/// Orders commands with a lock.
-struct Alone {
-    machine: Arc<dyn StateMachine>,
-    index: Arc<Mutex<u64>>,
-    leadership: watch::Sender<Leadership>,
-    confirmed: AtomicBool,
-    /// Held by a command until it is applied.
-    turn: Arc<tokio::sync::Mutex<()>>,
-    /// The next command is applied when this is notified, and nobody gets its outcome. Later ones
-    /// wait for it.
-    late: Mutex<Option<Arc<tokio::sync::Notify>>>,
-}
-
-impl Alone {
-    fn order(machine: &dyn StateMachine, index: &Mutex<u64>, command: &[u8]) -> Result<Vec<u8>, ConsensusError> {
-        let mut index = index.lock();
-        *index += 1;
-        let mut outcomes = machine
-            .apply(&[command], &index.to_le_bytes())
-            .map_err(ConsensusError::Machine)?;
-        Ok(outcomes.remove(0))
-    }
-}
-
-#[async_trait]
-impl Consensus for Alone {
-    async fn propose(&self, command: Vec<u8>, _: Duration) -> Result<Vec<u8>, ConsensusError> {
-        let leadership = *self.leadership.borrow();
-        if !leadership.is_self {
-            return Err(ConsensusError::NotLeader {
-                leader: leadership.leader,
-            });
-        }
-        let turn = Arc::clone(&self.turn).lock_owned().await;
-        let late = self.late.lock().take();
-        if let Some(late) = late {
-            let (machine, index) = (Arc::clone(&self.machine), Arc::clone(&self.index));
-            tokio::spawn(async move {
-                let _turn = turn;
-                late.notified().await;
-                let _ = Self::order(machine.as_ref(), &index, &command);
-            });
-            return std::future::pending().await;
-        }
-        Self::order(self.machine.as_ref(), &self.index, &command)
-    }
-    async fn read_barrier(&self) -> Result<(), ConsensusError> {
-        Ok(())
-    }
-    fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.leadership.subscribe()
-    }
-    fn confirmed_within(&self, _: Duration) -> bool {
-        self.confirmed.load(Ordering::Relaxed)
-    }
-    async fn handle(&self, _: MetaId, _: u8, body: &[u8]) -> Result<Vec<u8>, dfs_common::Error> {
-        Ok(body.to_vec())
-    }
-    fn status(&self) -> ConsensusStatus {
-        ConsensusStatus {
-            leadership: *self.leadership.borrow(),
-            ..ConsensusStatus::default()
-        }
-    }
-    async fn shutdown(&self) {}
-}
 
 /// Storage nodes that count the removals of each file and know where files end. They answer the
 /// first request of each chain with `StaleEpoch`.
@@ -181,10 +95,9 @@ impl StorageCaller for Chains {
 
 struct World {
     shared: Arc<Shared>,
-    engine: Arc<Alone>,
+    engine: Arc<SoloEngine>,
+    service: SoloService,
     chains: Arc<Chains>,
-    tasks: TaskTracker,
-    shutdown: CancellationToken,
     /// The mark of the session list that each storage node has.
     marks: Mutex<BTreeMap<u32, u64>>,
     /// Storage nodes ignore the session lists that they are sent.
@@ -194,74 +107,39 @@ struct World {
 const CLIENT: NodeName = NodeName::new(Role::Client, 7);
 const LONG: Duration = Duration::from_secs(20);
 
-fn leading(term: u64) -> Leadership {
-    Leadership {
-        leader: Some(MetaId(1)),
-        term,
-        is_self: true,
-    }
-}
-
 impl World {
     fn start() -> Self {
-        let cluster = ClusterId([3; 16]);
-        let clock = Arc::new(Clock::new(Arc::default()));
-        let state = Arc::new(State::open(MemoryStore::default(), Hash, cluster).unwrap());
-        let members: BTreeMap<MetaId, SocketAddr> = (1..=3)
-            .map(|id| (MetaId(id), SocketAddr::from(([127, 0, 0, 1], 9000 + id as u16))))
-            .collect();
-        let machine = Arc::new(Observed::new(
-            Arc::clone(&state),
-            Arc::clone(&clock),
-            members,
-            Replaced::default(),
-        ));
-        let routing = machine.routing();
-        let engine = Arc::new(Alone {
-            machine,
-            index: Arc::default(),
-            turn: Arc::default(),
-            late: Mutex::default(),
-            leadership: watch::Sender::new(leading(1)),
-            confirmed: AtomicBool::new(true),
-        });
         let chains = Arc::new(Chains::default());
-        let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
-        let parts = Parts {
-            cluster,
-            me: MetaId(1),
-            clock,
-            consensus: Arc::clone(&engine) as Arc<dyn Consensus>,
-            state,
-            routing,
-            storage: Arc::clone(&chains) as Arc<dyn StorageCaller>,
-            damage: Vec::new(),
-            witness: None,
-            credentials: None,
-            key_reports: super::key_reports::KeyReports::default(),
-        };
-        let shared = assemble(parts, &tasks, &shutdown);
+        let member = |id| (MetaId(id), SocketAddr::from(([127, 0, 0, 1], 9000 + id as u16)));
+        let service = SoloService::with(Setup {
+            cluster: ClusterId([3; 16]),
+            members: (1..=3).map(member).collect(),
+            storage: Arc::clone(&chains) as _,
+            commit_time: Duration::ZERO,
+            nodes: Nodes::Supervised,
+            long_reads: LongReads::OnOtherThreads,
+        });
+        let service = service.unwrap();
         Self {
-            shared,
-            engine,
+            shared: Arc::clone(&service.shared),
+            engine: Arc::clone(&service.engine),
+            service,
             chains,
-            tasks,
-            shutdown,
             marks: Mutex::default(),
             deaf: Mutex::default(),
         }
     }
 
     async fn stop(self) {
-        self.shutdown.cancel();
-        self.tasks.close();
-        tokio::time::timeout(Duration::from_secs(2), self.tasks.wait())
+        let tasks = self.service.tasks.clone();
+        drop(self);
+        tokio::time::timeout(Duration::from_secs(2), tasks.wait())
             .await
             .unwrap();
     }
 
     async fn call(&self, peer: NodeName, request: MetaRequest) -> MetaResponse {
-        asker::answering(peer, dispatch::answer(&self.shared, peer, request, LONG)).await
+        self.service.answer(peer, request, LONG).await
     }
 
     fn table(&self) -> Arc<RoutingTable> {

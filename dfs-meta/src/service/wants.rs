@@ -4,15 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::{Hold, HoldEpoch, InodeId, SessionId};
-use dfs_net::BootInstant;
 use tokio::sync::watch;
+
+use super::clock::Moment;
 
 /// A hold that is wanted, and since when in this term.
 #[derive(Clone, Copy, Debug)]
 struct Want {
     epoch: HoldEpoch,
     term: u64,
-    since: BootInstant,
+    since: Moment,
 }
 
 /// The holds that are wanted, at most one for each session.
@@ -25,8 +26,7 @@ impl Wants {
     }
 
     /// Records that the hold is wanted, and returns since when.
-    pub(super) fn note(&self, hold: Hold, term: u64) -> BootInstant {
-        let now = BootInstant::now();
+    pub(super) fn note(&self, hold: Hold, term: u64, now: Moment) -> Moment {
         let mut since = now;
         self.0.send_if_modified(|wants| {
             let known = wants

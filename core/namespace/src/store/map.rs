@@ -1,6 +1,7 @@
 //! The traits of a store: an ordered map of rows with atomic batches.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use dfs_common::cause::with_sources;
 use dfs_common::wire::meta::DiskRoom;
@@ -80,6 +81,31 @@ pub trait Store: Rows + Send + Sync + 'static {
     /// `_disk`. The thread that commits calls this. Returns `true` if there is more to do.
     fn compact(&self, _disk: DiskRoom) -> Result<bool, StoreError> {
         Ok(false)
+    }
+}
+
+impl Rows for Arc<dyn Store> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.as_ref().get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Row>, StoreError> {
+        self.as_ref().scan(from, to, limit)
+    }
+}
+
+/// Lets a program choose its store at run time, with one copy of the code above it.
+impl Store for Arc<dyn Store> {
+    fn commit(&self, batch: Batch) -> Result<(), StoreError> {
+        self.as_ref().commit(batch)
+    }
+
+    fn clear(&self) -> Result<(), StoreError> {
+        self.as_ref().clear()
+    }
+
+    fn compact(&self, disk: DiskRoom) -> Result<bool, StoreError> {
+        self.as_ref().compact(disk)
     }
 }
 

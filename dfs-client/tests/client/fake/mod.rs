@@ -1,5 +1,5 @@
-//! A cluster in memory that clients reach through the real network crate: one metadata server and
-//! three storage nodes that share one copy of the chunks. It keeps the promises of the protocol on
+//! A cluster that clients reach through the real network crate: the real metadata service in
+//! memory, and three storage nodes that share one copy of the chunks. The nodes keep the promises on
 //! which a client relies (epochs, conditions, exactly-once, no write below quorum), and can be made
 //! to misbehave.
 
@@ -8,6 +8,8 @@
     unreachable_pub,
     reason = "a module of tests: not every one uses every fault"
 )]
+
+mod group;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -19,12 +21,12 @@ use dfs_client::{Client, ClientOptions};
 use dfs_common::chain::{ChainInfo, ChainMember, ChainTable, MemberState, NodeInfo, RoutingTable};
 use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer};
 use dfs_common::conflict::ConflictEntry;
-use dfs_common::wire::meta::{ChangeAnswer, KeepAliveAnswer, MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::*;
 use dfs_common::wire::storage::*;
 use dfs_common::*;
 use dfs_crypto::certificate::CertificateAuthority;
 use dfs_crypto::{Keyring, RootKey};
+use dfs_meta::service::SoloService;
 use dfs_net::{Endpoint, Incoming, Outgoing, Service};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -50,14 +52,12 @@ pub struct Chunk {
 pub struct World {
     pub chunks: HashMap<ChunkId, Chunk>,
     pub remembered: HashMap<RequestId, Result<ChunkVersion>>,
-    pub inodes: BTreeMap<InodeId, Attributes>,
-    pub names: BTreeMap<(InodeId, ValidName), InodeId>,
-    pub next_inode: u64,
-    pub answers: HashMap<(SessionId, u64), Result<NamespaceChange>>,
-    pub sessions: BTreeSet<SessionId>,
-    pub next_session: u64,
+    /// What each session has reported as open.
     pub opened: BTreeMap<SessionId, BTreeSet<InodeId>>,
-    pub last_report: BTreeMap<SessionId, u64>,
+    /// These answers replace the true ones about their inodes.
+    pub lies: BTreeMap<InodeId, Result<Attributes>>,
+    /// Mounts then write without them.
+    pub refuses_write_leases: bool,
     pub conflicts: BTreeMap<(InodeId, ConflictId), ConflictEntry>,
     /// If set, every mutation of chunks fails with this error.
     pub refuse: Option<Error>,
@@ -95,15 +95,11 @@ pub struct Counts {
 pub struct Cluster {
     pub world: Arc<Mutex<World>>,
     pub routing: Arc<watch::Sender<RoutingTable>>,
+    pub service: Arc<SoloService>,
     config: ClusterConfig,
     authority: CertificateAuthority,
     stop: CancellationToken,
     clients: u64,
-}
-
-struct Meta {
-    world: Arc<Mutex<World>>,
-    routing: Arc<watch::Sender<RoutingTable>>,
 }
 
 struct Storage {
@@ -129,11 +125,7 @@ impl Cluster {
         let cluster = ClusterId([7; 16]);
         let authority = CertificateAuthority::generate(cluster).unwrap();
         let stop = CancellationToken::new();
-        let world = Arc::new(Mutex::new(World {
-            next_inode: 2,
-            next_session: 1,
-            ..World::default()
-        }));
+        let world = Arc::new(Mutex::new(World::default()));
         let mut table = RoutingTable {
             version: RoutingVersion(1),
             default_table: Some(ChainTableId(1)),
@@ -186,12 +178,10 @@ impl Cluster {
         let credentials = authority.issue(MetaId(1).into()).unwrap();
         let endpoint = Endpoint::bind(&credentials, loopback()).await.unwrap();
         let address = endpoint.local_address();
-        let service = Arc::new(Meta {
-            world: Arc::clone(&world),
-            routing: Arc::clone(&routing),
-        });
+        let meta = Arc::new(group::Meta::start(cluster, &world, &routing));
+        let service = Arc::clone(&meta.service);
         let served = stop.clone();
-        tokio::spawn(async move { endpoint.serve(service, served).await });
+        tokio::spawn(async move { endpoint.serve(meta, served).await });
         let config = ClusterConfig {
             cluster: cluster.to_string(),
             credentials: "unused".into(),
@@ -206,6 +196,7 @@ impl Cluster {
         Self {
             world,
             routing,
+            service,
             config,
             authority,
             stop,
@@ -280,32 +271,6 @@ fn answer<T: serde::Serialize>(value: &T, payload: Vec<Bytes>) -> Result<Outgoin
     })
 }
 
-impl Service for Meta {
-    type Request = MetaRequest;
-
-    async fn call(&self, request: Incoming<MetaRequest>) -> Result<Outgoing> {
-        let request = request.request;
-        if matches!(request, MetaRequest::Conflicts { .. }) {
-            let gate = self.world.lock().next_conflicts.take();
-            if let Some(gate) = gate {
-                gate.reached.notify_one();
-                gate.open.notified().await;
-            }
-        }
-        let response = match request {
-            MetaRequest::Routing { known, wait_ms } => {
-                let mut updates = self.routing.subscribe();
-                let wait = Duration::from_millis(u64::from(wait_ms));
-                let newer = tokio::time::timeout(wait, updates.wait_for(|table| table.version > known));
-                let table = newer.await.ok().and_then(|found| found.ok().map(|table| table.clone()));
-                MetaResponse::Routing(table.map(Into::into))
-            }
-            other => self.world.lock().meta(other, &self.routing.borrow().clone()),
-        };
-        answer(&response, Vec::new())
-    }
-}
-
 impl Service for Storage {
     type Request = StorageRequest;
 
@@ -368,19 +333,6 @@ impl World {
         }
         self.chunks
             .insert(ChunkId::new(conflict.id.keeper(), chunk.index), kept);
-    }
-
-    fn record_resolution(&mut self, inode: InodeId, id: ConflictId, how: Resolution, by: String) -> MetaResponse {
-        let Some(entry) = self.conflicts.get_mut(&(inode, id)) else {
-            return MetaResponse::Failed(ErrorCode::NotFound.into());
-        };
-        if entry.conflict.state.is_resolved() {
-            return MetaResponse::Failed(Error::new(ErrorCode::InvalidArgument, "it is resolved already"));
-        }
-        let at = Timestamp::default();
-        entry.conflict.state = ConflictState::Resolved { at, how, by };
-        self.chunks.retain(|chunk, _| chunk.data != id.keeper());
-        MetaResponse::Administered
     }
 
     fn storage(&mut self, request: StorageRequest, payload: &[u8]) -> Result<(StorageResponse, Vec<Bytes>)> {
@@ -510,304 +462,5 @@ impl World {
         }
         chunk.version = version;
         Ok(version)
-    }
-
-    fn meta(&mut self, request: MetaRequest, table: &RoutingTable) -> MetaResponse {
-        let expired = |session: SessionId| {
-            MetaResponse::Failed(Error::new(
-                ErrorCode::SessionExpired,
-                format!("session {session} expired"),
-            ))
-        };
-        match request {
-            MetaRequest::Update(dfs_common::wire::meta::Once {
-                what: dfs_common::wire::meta::Update::OpenSession { .. },
-                ..
-            }) => {
-                let session = SessionId(self.next_session);
-                self.next_session += 1;
-                self.sessions.insert(session);
-                MetaResponse::SessionOpened {
-                    host: None,
-                    notices: dfs_common::wire::meta::Notices::default(),
-                    session,
-                    lease_ms: 60_000,
-                    time: dfs_net::wall_clock(),
-                    root: InodeId::ROOT,
-                }
-            }
-            MetaRequest::CloseSession { session } => {
-                self.sessions.remove(&session);
-                MetaResponse::SessionClosed
-            }
-            MetaRequest::KeepAlive(report) => {
-                if !self.sessions.contains(&report.session) {
-                    return expired(report.session);
-                }
-                let known = self.opened.entry(report.session).or_default();
-                let last = self.last_report.insert(report.session, report.report);
-                let in_order = last.is_some_and(|last| last + 1 == report.report);
-                if report.all {
-                    *known = report.opened.into_iter().collect();
-                } else {
-                    known.extend(report.opened);
-                    report.closed.iter().for_each(|inode| {
-                        known.remove(inode);
-                    });
-                }
-                MetaResponse::KeepAlive(KeepAliveAnswer {
-                    notices: dfs_common::wire::meta::Notices::default(),
-                    send_all: !report.all && !in_order,
-                    routing: (table.version > report.routing).then(|| table.clone().into()),
-                    time: dfs_net::wall_clock(),
-                    keys: dfs_common::KeyRevision(0),
-                })
-            }
-            MetaRequest::Change(change) => {
-                if !self.sessions.contains(&change.session) {
-                    return expired(change.session);
-                }
-                self.counts.changes += 1;
-                assert!(change.answered_below <= change.sequence);
-                let key = (change.session, change.sequence.0);
-                let known = self.answers.get(&key).cloned();
-                let outcome = known.unwrap_or_else(|| self.change(change.session, change.op));
-                self.answers.insert(key, outcome.clone());
-                MetaResponse::Change(ChangeAnswer {
-                    outcome,
-                    parents: Vec::new(),
-                })
-            }
-            MetaRequest::Read { session, reads } => {
-                if !self.sessions.contains(&session) {
-                    return expired(session);
-                }
-                MetaResponse::Read(reads.into_iter().map(|read| self.read(read)).collect())
-            }
-            MetaRequest::Conflicts { after, limit, paths } => {
-                let later = self
-                    .conflicts
-                    .iter()
-                    .filter(|(key, _)| after.is_none_or(|after| **key > after));
-                let found: Vec<_> = later
-                    .map(|(_, entry)| ConflictEntry {
-                        path: entry.path.clone().filter(|_| paths),
-                        ..entry.clone()
-                    })
-                    .collect();
-                let conflicts: Vec<_> = found.iter().take(limit as usize).cloned().collect();
-                let end = conflicts.len() == found.len();
-                MetaResponse::Conflicts { conflicts, end }
-            }
-            MetaRequest::Update(dfs_common::wire::meta::Once {
-                what:
-                    dfs_common::wire::meta::Update::ResolveConflict {
-                        inode,
-                        conflict,
-                        how,
-                        by,
-                    },
-                ..
-            }) => self.record_resolution(inode, conflict, how, by),
-            // As a server answers that is older than these requests.
-            MetaRequest::Recalls(_) | MetaRequest::Leased(_) | MetaRequest::WriteLease(_) => {
-                MetaResponse::Failed(ErrorCode::BadMessage.into())
-            }
-            _ => MetaResponse::Failed(ErrorCode::NotSupported.into()),
-        }
-    }
-
-    fn change(&mut self, session: SessionId, op: NamespaceOp) -> Result<NamespaceChange> {
-        match op {
-            NamespaceOp::Create {
-                parent,
-                name,
-                mode,
-                exclusive,
-                key,
-            } => {
-                if let Some(inode) = self.names.get(&(parent, name.clone())) {
-                    if exclusive {
-                        return Err(ErrorCode::Exists.into());
-                    }
-                    let attributes = self.inodes[inode].clone();
-                    return Ok(NamespaceChange::Entry {
-                        attributes,
-                        created: false,
-                        held: false,
-                    });
-                }
-                if key.volume != self.inodes.get(&parent).map(|it| it.volume).unwrap_or_default() {
-                    return Err(ErrorCode::KeyMisbound.into());
-                }
-                let inode = InodeId(self.next_inode);
-                self.next_inode += 1;
-                let data = key.data.id(session, inode);
-                let zero = Timestamp::default();
-                let layout = Layout {
-                    chunk_size_bytes: CHUNK_SIZE,
-                    table: ChainTableId(1),
-                    seed: data.spread(),
-                };
-                let attributes = Attributes {
-                    inode,
-                    kind: FileKind::Regular,
-                    mode: mode.masked(),
-                    nlink: 1,
-                    uid: 0,
-                    gid: 0,
-                    rdev: 0,
-                    length_bytes: 0,
-                    atime: zero,
-                    mtime: zero,
-                    ctime: zero,
-                    crtime: zero,
-                    change: 1,
-                    file: Some(FileAttributes {
-                        data,
-                        layout,
-                        key: key.wrapped,
-                        versions: VersionVector::default(),
-                        cut: CutEpoch::NONE,
-                        cuts: LastCuts::default(),
-                        sparse: false,
-                    }),
-                    policy: Policy::default(),
-                    has_xattrs: false,
-                    volume: key.volume,
-                    rights: None,
-                };
-                self.inodes.insert(inode, attributes.clone());
-                self.names.insert((parent, name), inode);
-                Ok(NamespaceChange::Entry {
-                    attributes,
-                    created: true,
-                    held: false,
-                })
-            }
-            NamespaceOp::Unlink { parent, name } => {
-                let inode = self.names.remove(&(parent, name)).ok_or(ErrorCode::NotFound)?;
-                Ok(NamespaceChange::Removed { inode, nlink: 0 })
-            }
-            // Supports only what the tests use: a new name that must not exist.
-            NamespaceOp::Rename {
-                parent,
-                name,
-                new_parent,
-                new_name,
-                mode: RenameMode::NoReplace,
-            } => {
-                if self.names.contains_key(&(new_parent, new_name.clone())) {
-                    return Err(ErrorCode::Exists.into());
-                }
-                let inode = self.names.remove(&(parent, name)).ok_or(ErrorCode::NotFound)?;
-                self.names.insert((new_parent, new_name), inode);
-                Ok(NamespaceChange::Renamed { replaced: None })
-            }
-            NamespaceOp::CommitWrite { inode, commit } => {
-                self.counts.commits += 1;
-                self.edit(inode, |attributes| apply_commit(attributes, commit))
-            }
-            NamespaceOp::SetAttributes { inode, set, commit } => self.edit(inode, |attributes| {
-                if let Some(commit) = commit {
-                    apply_commit(attributes, commit);
-                }
-                attributes.mode = set.mode.unwrap_or(attributes.mode);
-                attributes.uid = set.uid.unwrap_or(attributes.uid);
-                attributes.gid = set.gid.unwrap_or(attributes.gid);
-                if let Some(SetTime::To(time)) = set.mtime {
-                    attributes.mtime = time;
-                }
-            }),
-            NamespaceOp::SetLength {
-                inode,
-                length_bytes,
-                mtime,
-                cut,
-            } => {
-                let present = cut_of(self.inodes.get(&inode).ok_or(ErrorCode::StaleInode)?);
-                if cut.is_some_and(|cut| cut != present) {
-                    return Err(ErrorCode::StaleCut.into());
-                }
-                self.edit(inode, |attributes| {
-                    attributes.length_bytes = length_bytes;
-                    attributes.mtime = mtime.unwrap_or(attributes.mtime);
-                    if let Some(file) = &mut attributes.file {
-                        file.cut = file.cut.end();
-                    }
-                })
-            }
-            NamespaceOp::BeginCut {
-                inode,
-                kind,
-                mtime,
-                only_in,
-            } => {
-                let attributes = self.inodes.get(&inode).ok_or(ErrorCode::StaleInode)?;
-                let before_bytes = attributes.length_bytes;
-                if only_in.is_some_and(|only_in| only_in != cut_of(attributes)) {
-                    return Err(ErrorCode::StaleCut.into());
-                }
-                let length_bytes = match kind {
-                    CutKind::Truncation { length_bytes } => length_bytes,
-                    CutKind::Garbage | CutKind::Hole { .. } => before_bytes,
-                };
-                if length_bytes > before_bytes {
-                    return Err(ErrorCode::StaleCut.into());
-                }
-                let change = self.edit(inode, |attributes| {
-                    if length_bytes < attributes.length_bytes {
-                        attributes.length_bytes = length_bytes;
-                        attributes.mtime = mtime.unwrap_or(attributes.mtime);
-                    }
-                    if let Some(file) = &mut attributes.file {
-                        file.cut = file.cut.begin();
-                        file.cuts.note(file.cut, kind, before_bytes);
-                    }
-                })?;
-                let NamespaceChange::Entry { attributes, .. } = change else {
-                    return Ok(change);
-                };
-                Ok(NamespaceChange::CutBegun {
-                    attributes,
-                    before_bytes,
-                })
-            }
-            _ => Err(ErrorCode::NotSupported.into()),
-        }
-    }
-
-    fn edit(&mut self, inode: InodeId, edit: impl FnOnce(&mut Attributes)) -> Result<NamespaceChange> {
-        let attributes = self.inodes.get_mut(&inode).ok_or(ErrorCode::StaleInode)?;
-        edit(attributes);
-        attributes.change += 1;
-        Ok(NamespaceChange::Entry {
-            attributes: attributes.clone(),
-            created: false,
-            held: false,
-        })
-    }
-
-    fn read(&mut self, read: NamespaceRead) -> Result<NamespaceAnswer> {
-        let inode = match read {
-            NamespaceRead::GetAttributes { inode } => inode,
-            NamespaceRead::Lookup { parent, name } => *self.names.get(&(parent, name)).ok_or(ErrorCode::NotFound)?,
-            _ => return Err(ErrorCode::NotSupported.into()),
-        };
-        let attributes = self.inodes.get(&inode).ok_or(ErrorCode::StaleInode)?;
-        Ok(NamespaceAnswer::Attributes(attributes.clone()))
-    }
-}
-
-fn cut_of(attributes: &Attributes) -> CutEpoch {
-    attributes.file.as_ref().map_or(CutEpoch::NONE, |file| file.cut)
-}
-
-fn apply_commit(attributes: &mut Attributes, commit: WriteCommit) {
-    if let Some(end) = commit.extend_to_bytes {
-        attributes.length_bytes = attributes.length_bytes.max(end);
-    }
-    if let Some(mtime) = commit.mtime {
-        attributes.mtime = mtime;
     }
 }

@@ -13,19 +13,18 @@ use dfs_common::chain::{ChainInfo, RoutingTable};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
     ChainId, ClusterId, Epoch, Error, ErrorCode, Incarnation, InodeId, Level, MemberState, Result, SessionId,
-    StorageId, StoreId, Timestamp,
+    StorageId, StoreId,
 };
-use dfs_namespace::NameHash;
-use dfs_namespace::command::{ClusterEvent, Command, CommandKind, Outcome};
+use dfs_meta::service::SoloService;
+use dfs_namespace::command::{ClusterEvent, CommandKind, Outcome};
 use dfs_namespace::state::State;
-use dfs_namespace::store::MemoryStore;
+use dfs_namespace::store::Store;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::dice::Dice;
-use super::group::{Sessions, Wants};
-use super::leases::Caching;
+use super::group::ToNodes;
 use super::storage::{ChainData, Tombstones};
 
 pub const CLUSTER: ClusterId = ClusterId([7; 16]);
@@ -35,9 +34,6 @@ pub const NODES: u32 = 4;
 
 /// Equals `REST_AFTER_MS` of the storage node.
 const REST_AFTER: Duration = Duration::from_secs(1);
-
-/// Interval between checks for unlinked files that can be purged.
-const PURGE_EVERY: Duration = Duration::from_millis(250);
 
 /// How strictly the storage nodes check requests.
 #[derive(Clone, Copy, Debug)]
@@ -66,25 +62,12 @@ impl Servers {
     }
 }
 
-struct Hash;
-
-impl NameHash for Hash {
-    fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {
-        let mut hasher = blake3::Hasher::new();
-        hasher.update(&parent.0.to_le_bytes()).update(name);
-        let mut short = [0; 16];
-        short.copy_from_slice(&hasher.finalize().as_bytes()[..16]);
-        short
-    }
-}
-
 pub struct Inner {
     pub chains: BTreeMap<ChainId, ChainData>,
     /// Nodes that are down, and how they failed.
     pub down: BTreeMap<StorageId, Death>,
     /// When each chain that is not at rest was last written.
     pub awake: BTreeMap<ChainId, Instant>,
-    pub sessions: Sessions,
     pub dice: Dice,
     pub log: Option<Vec<String>>,
     /// Mutations lost in power cuts.
@@ -100,43 +83,37 @@ pub enum Death {
 }
 
 pub struct Cluster {
-    pub state: State<MemoryStore>,
+    pub service: SoloService,
+    pub state: Arc<State<Arc<dyn Store>>>,
     pub servers: Servers,
-    pub routing: watch::Sender<Arc<RoutingTable>>,
-    pub wants: Wants,
-    pub caching: Caching,
     inner: Mutex<Inner>,
     poked: Notify,
     started: Instant,
-    wall: i64,
+    runtime: tokio::runtime::Handle,
 }
 
 impl Cluster {
     /// Must be called in a runtime with paused time.
     pub fn start(seed: u64, servers: Servers, keeps_log: bool) -> Arc<Self> {
-        let state = State::open(MemoryStore::default(), Hash, CLUSTER).unwrap();
-        let wall = std::time::SystemTime::now()
-            .duration_since(std::time::UNIX_EPOCH)
-            .unwrap()
-            .as_nanos() as i64;
-        let cluster = Arc::new(Self {
-            state,
-            servers,
-            routing: watch::Sender::new(Arc::default()),
-            wants: Wants::default(),
-            caching: Caching::default(),
-            inner: Mutex::new(Inner {
-                chains: BTreeMap::new(),
-                down: BTreeMap::new(),
-                awake: BTreeMap::new(),
-                sessions: Sessions::default(),
-                dice: Dice::new(seed),
-                log: keeps_log.then(Vec::new),
-                lost: 0,
-            }),
-            poked: Notify::new(),
-            started: Instant::now(),
-            wall,
+        let commit_time = Duration::from_millis(Dice::new(!seed).below(2));
+        let cluster = Arc::new_cyclic(|cluster| {
+            let service = SoloService::start(CLUSTER, Arc::new(ToNodes(cluster.clone())), commit_time).unwrap();
+            Self {
+                state: Arc::clone(service.state()),
+                service,
+                servers,
+                inner: Mutex::new(Inner {
+                    chains: BTreeMap::new(),
+                    down: BTreeMap::new(),
+                    awake: BTreeMap::new(),
+                    dice: Dice::new(seed),
+                    log: keeps_log.then(Vec::new),
+                    lost: 0,
+                }),
+                poked: Notify::new(),
+                started: Instant::now(),
+                runtime: tokio::runtime::Handle::current(),
+            }
         });
         let nodes = (1..=NODES).map(|node| up(StorageId(node), Incarnation(1))).collect();
         cluster.submit(CommandKind::Cluster(nodes));
@@ -149,6 +126,8 @@ impl Cluster {
     }
 
     pub fn now_ms(&self) -> u64 {
+        // The caller may run on a machine with another clock.
+        let _own_clock = self.runtime.enter();
         self.started.elapsed().as_millis() as u64
     }
 
@@ -165,16 +144,11 @@ impl Cluster {
 
     /// Applies one command as if a quorum had committed it.
     pub fn submit(&self, kind: CommandKind) -> Outcome {
-        let command = Command {
-            time: Timestamp::from_nanos(self.wall + self.started.elapsed().as_nanos() as i64),
-            kind,
-        };
         let before = self.state.routing();
-        let outcome = self.state.apply(&[command], &[1]).unwrap().remove(0);
+        let outcome = self.service.submit(kind).unwrap();
         let after = self.state.routing();
         if after.version > before.version {
             self.reconfigured(&before, &after);
-            self.routing.send_replace(after);
             self.poke();
         }
         outcome
@@ -260,8 +234,7 @@ impl Cluster {
                 .all(|chain| chain.settled && chain.serving().count() >= 3)
     }
 
-    /// Does the servers' background work: resyncs finish, chains settle and come to rest, sessions
-    /// expire, unlinked files are purged.
+    /// Does the nodes' background work: resyncs finish, and chains settle and come to rest.
     async fn coordinate(self: Arc<Self>) {
         loop {
             match self.next_due() {
@@ -279,22 +252,19 @@ impl Cluster {
 
     fn next_due(&self) -> Option<Instant> {
         let table = self.state.routing();
-        let orphans = self.state.counts().orphans > 0;
         let mut inner = self.inner();
         let now = Instant::now();
         let mends = table.chains.values().any(|chain| needs_mending(chain).is_some());
         let mend = mends.then(|| now + Duration::from_millis(inner.dice.between(3, 40)));
         let rest = inner.awake.values().min().map(|&last| last + REST_AFTER);
-        let expiry = inner.sessions.next_expiry();
-        let purge = orphans.then(|| now + PURGE_EVERY);
-        [mend, rest, expiry, purge].into_iter().flatten().min()
+        mend.into_iter().chain(rest).min()
     }
 
     fn act(&self) {
         let table = self.state.routing();
         let now = Instant::now();
         let mut events = Vec::new();
-        let (expired, purgeable) = {
+        {
             let mut inner = self.inner();
             let inner = &mut *inner;
             for chain in table.chains.values() {
@@ -314,39 +284,9 @@ impl Cluster {
                     inner.awake.insert(chain.id, now);
                 }
             }
-            let orphans: Vec<InodeId> = match self.state.counts().orphans {
-                0 => Vec::new(),
-                _ => self
-                    .state
-                    .orphans(None, 1_000)
-                    .unwrap()
-                    .iter()
-                    .map(|orphan| orphan.inode)
-                    .collect(),
-            };
-            (inner.sessions.expire(now), inner.sessions.purgeable(&orphans))
-        };
+        }
         if !events.is_empty() {
             self.submit(CommandKind::Cluster(events));
-        }
-        if !expired.is_empty() {
-            self.log(|| format!("sessions expire: {expired:?}"));
-            for &session in &expired {
-                self.end_leases(session);
-            }
-            self.submit(CommandKind::EndSessions { sessions: expired });
-        }
-        if !purgeable.is_empty() && self.is_whole() {
-            self.log(|| format!("purged: {purgeable:?}"));
-            let data_ids = self.state.data_of(&purgeable).unwrap();
-            {
-                let mut inner = self.inner();
-                for (id, data) in &mut inner.chains {
-                    let epoch = table.chains[id].epoch;
-                    data.remove_range(epoch, &data_ids, dfs_common::ChunkIndex(0), dfs_common::CutEpoch::GONE);
-                }
-            }
-            self.submit(CommandKind::Purged { inodes: purgeable });
         }
     }
 

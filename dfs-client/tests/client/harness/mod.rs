@@ -5,8 +5,8 @@
 //! delays come from a seed. The same program with the same seed does the same.
 //!
 //! - `storage`: the chunks of one chain, and which of them are synced or only in memory;
-//! - `cluster`: storage nodes, chains and their faults; `group`: the metadata group (its real state
-//!   machine); `leases`: its caching leases;
+//! - `cluster`: storage nodes, chains and their faults; `group`: their link to the real metadata
+//!   service;
 //! - `wire`: the connection from one mount to the servers: delay, loss, cut cables, a killed mount;
 //! - `program`: steps and their generator; `run`: runs a program on mounts; `shrink`: reduces a
 //!   failing program;
@@ -24,7 +24,6 @@
 pub mod cluster;
 pub mod dice;
 pub mod group;
-pub mod leases;
 pub mod model;
 pub mod program;
 pub mod run;
@@ -44,4 +43,11 @@ pub const fn seeds(optimised: u64) -> u64 {
     } else {
         optimised
     }
+}
+
+/// A runtime whose clock is paused, and in which the seed decides the order of tasks.
+pub fn runtime(seed: u64) -> tokio::runtime::Runtime {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+    builder.enable_time().start_paused(true).build().unwrap()
 }

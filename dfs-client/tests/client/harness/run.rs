@@ -189,12 +189,7 @@ pub struct Report {
 
 /// Runs a program on a runtime of its own.
 pub fn run(program: &Program, servers: Servers, keeps_log: bool) -> Report {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap();
-    runtime.block_on(async {
+    super::runtime(program.seed).block_on(async {
         let cluster = Cluster::start(program.seed, servers, keeps_log);
         let run = Run {
             cluster: Arc::clone(&cluster),

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::cluster::Cluster;
 use super::dice::Dice;
+use super::group::HOST;
 
 /// A mount may wait this long for an answer before it asks again.
 const ANSWER_WAITED_FOR: Duration = Duration::from_secs(6);
@@ -255,7 +256,7 @@ impl Transport for End {
         let (cluster, request) = (Arc::clone(&self.0.cluster), request.clone());
         let answer = self
             .0
-            .transmit(To::Group, changes, async move { cluster.meta(request).await });
+            .transmit(To::Group, changes, async move { cluster.meta(HOST, request).await });
         Box::pin(async move { answer.await.unwrap_or_else(|_| Err(ErrorCode::Unreachable.into())) })
     }
 

@@ -15,9 +15,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub fn start(now_ms: u64, rate_percent: u64) -> Self {
-        let mut builder = tokio::runtime::Builder::new_current_thread();
-        let runtime = builder.enable_time().start_paused(true).build().unwrap();
+    pub fn start(seed: u64, now_ms: u64, rate_percent: u64) -> Self {
+        let runtime = crate::harness::runtime(seed);
         Self {
             started: (runtime.block_on(async { Instant::now() }), now_ms),
             runtime,

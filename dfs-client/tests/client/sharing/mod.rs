@@ -9,8 +9,7 @@
 //! - `history`: what was recorded; `invariants`: judges it.
 //!
 //! `SHARING_SEEDS` is the number of seeds (1,000 by default) and `SHARING_FROM` the first. A seed
-//! fixes the calls, the faults and the delays, but tokio wakes tasks that wait for the same event
-//! in a random order. So `replay` runs the seed `SHARING_FROM` until it fails, and prints that run.
+//! always gives the same run: `replay` prints that of `SHARING_FROM`.
 
 #![allow(unreachable_pub, reason = "a module of tests")]
 
@@ -82,15 +81,28 @@ fn a_writer_that_stands_still_beside_a_reader_loses_nothing() {
     }
 }
 
-/// Each of these has found a bug. It showed in only some of the runs.
 #[test]
-fn seeds_that_have_failed_pass() {
+fn a_seed_always_gives_the_same_run() {
+    for seed in 1..=seeds(100).max(3) {
+        let plan = Plan::draw(seed);
+        let (first, second) = (run(&plan, Log::On).log, run(&plan, Log::On).log);
+        assert!(first.len() > 20, "seed {seed}: {first:?}");
+        assert_eq!(first.iter().zip(&second).find(|(a, b)| a != b), None, "seed {seed}");
+        assert_eq!(first.len(), second.len(), "seed {seed}");
+    }
+}
+
+/// The calls and faults of each of these have found a bug, though only with some delays.
+#[test]
+fn plans_that_have_failed_pass() {
     for seed in [
         1_301, 3_045, 3_707, 8_917, 10_231, 10_504, 16_671, 28_043, 71_413, 78_362, 84_243, 88_810, 96_029,
     ] {
-        for _ in 0..seeds(40) {
-            if let Err(violation) = run(&Plan::draw(seed), Log::Off).verdict {
-                panic!("seed {seed}: {violation}");
+        for delays in 0..seeds(40) {
+            let mut plan = Plan::draw(seed);
+            plan.seed += delays;
+            if let Err(violation) = run(&plan, Log::Off).verdict {
+                panic!("plan {seed}, delays {delays}: {violation}");
             }
         }
     }
@@ -99,10 +111,10 @@ fn seeds_that_have_failed_pass() {
 #[test]
 #[ignore = "shows the events of a seed that has failed"]
 fn replay() {
-    let plan = Plan::draw(from_environment("SHARING_FROM", 1));
-    let mut runs = (0..500).map(|_| run(&plan, Log::On));
-    if let Some(outcome) = runs.find(|outcome| outcome.verdict.is_err()) {
-        panic!("{}\n{}", outcome.log.join("\n"), outcome.verdict.unwrap_err());
+    let outcome = run(&Plan::draw(from_environment("SHARING_FROM", 1)), Log::On);
+    println!("{}", outcome.log.join("\n"));
+    if let Err(violation) = outcome.verdict {
+        panic!("{violation}");
     }
 }
 

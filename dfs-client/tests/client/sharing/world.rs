@@ -16,6 +16,7 @@ use super::plan::{Fault, FaultKind, Plan};
 use super::process::{Process, Shared};
 use crate::harness::cluster::{Cluster, Servers};
 use crate::harness::dice::Dice;
+use crate::harness::group::HOST;
 use crate::harness::run::options;
 
 /// Steps grow up to this length while nothing is sent. Machines are at most one step apart, which
@@ -72,7 +73,7 @@ struct World {
 }
 
 pub fn run(plan: &Plan, log: Log) -> Outcome {
-    let servers = Machine::start(0, 100);
+    let servers = Machine::start(plan.seed, 0, 100);
     let mut world = World {
         now_ms: 0,
         step_ms: 1,
@@ -142,7 +143,7 @@ impl World {
     fn mount(&mut self, rate_percent: u64) -> Result<usize, Violation> {
         let (mount, outbox) = (self.mounts.len(), self.outbox.clone());
         self.mounts.push(Mount {
-            machine: Some(Machine::start(self.now_ms, rate_percent)),
+            machine: Some(Machine::start(self.dice.below(u64::MAX), self.now_ms, rate_percent)),
             client: None,
             is_paused: false,
             processes: Vec::new(),
@@ -244,6 +245,7 @@ impl World {
                 FaultKind::Evict => self.evictions.push((fault.mount, now_ms + LEASE_OVER_MS + 200)),
                 FaultKind::Election => {
                     self.has_leader = false;
+                    cluster.service.depose();
                     self.at_leader.drain(..).for_each(|request| request.abort());
                 }
                 _ => {}
@@ -257,7 +259,8 @@ impl World {
         }
         if !self.has_leader && self.active().iter().all(|fault| fault.kind != FaultKind::Election) {
             self.has_leader = true;
-            self.servers.within(|| cluster.elect());
+            self.servers.within(|| cluster.log(|| "a new leader".to_owned()));
+            cluster.service.elect();
         }
     }
 
@@ -300,7 +303,7 @@ impl World {
                     .most_at_leader
                     .max(self.at_leader.len() / self.mounts.len());
                 self.at_leader.push(self.servers.spawn(async move {
-                    let answer = cluster.meta(*request).await;
+                    let answer = cluster.meta(HOST, *request).await;
                     outbox.send(mount, Content::FromGroup(Box::new(move || drop(caller.send(answer)))));
                 }));
             }

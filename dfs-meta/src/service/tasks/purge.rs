@@ -19,7 +19,7 @@ use super::Task;
 use crate::service::ask::{Ask, Purgeable};
 use crate::service::leader::Bystanders;
 use crate::service::request_error::RequestError;
-use crate::service::shared::Shared;
+use crate::service::shared::{Applied, Shared};
 use dfs_namespace::command::CommandKind;
 
 /// Pause between two rounds. Space is free again after about two keep-alives and this pause.
@@ -135,8 +135,12 @@ async fn find_bystanders(shared: &Shared, sessions: BTreeSet<SessionId>, orphans
         return Ok(Bystanders::default());
     }
     let all = orphans.to_vec();
-    let volumes = shared.blocking(move |state| all.iter().map(|&inode| state.volume_of(inode)).collect());
-    let volumes: Vec<Option<VolumeId>> = volumes.await?;
+    let find = move |state: &Applied| {
+        all.iter()
+            .map(|&inode| Ok(state.volume_of(inode)?))
+            .collect::<Result<Vec<_>>>()
+    };
+    let volumes = shared.blocking(find).await?;
     // Mounts create files in the default volume without asking.
     let mut unused: BTreeSet<VolumeId> = volumes.iter().flatten().copied().collect();
     unused.remove(&VolumeId::DEFAULT);
@@ -147,13 +151,27 @@ async fn find_bystanders(shared: &Shared, sessions: BTreeSet<SessionId>, orphans
     Ok(Bystanders { sessions, files })
 }
 
+/// Up to [`SCAN_MAX`] orphans.
+fn scan(state: &Applied, after: Option<InodeId>) -> Result<Vec<InodeId>> {
+    // Commits wait while a page is read, and readers wait behind them.
+    const PAGE: usize = 256;
+    let mut inodes = Vec::new();
+    loop {
+        let page = state.orphans(inodes.last().copied().or(after), PAGE.min(SCAN_MAX - inodes.len()))?;
+        inodes.extend(page.iter().map(|orphan| orphan.inode));
+        if page.len() < PAGE {
+            return Ok(inodes);
+        }
+    }
+}
+
 /// The orphans that this round can purge.
 async fn find_ready(shared: &Shared, window: &mut Window) -> Result<Vec<InodeId>> {
-    let mut orphans = shared.blocking(|state| state.orphans(None, SCAN_MAX)).await?;
+    let mut orphans = shared.blocking(|state| scan(state, None)).await?;
     let mut later = Vec::new();
     if let Some(&last) = orphans.get(SCAN_MAX - 1) {
         let after = window.after.max(Some(last));
-        later = shared.blocking(move |state| state.orphans(after, SCAN_MAX)).await?;
+        later = shared.blocking(move |state| scan(state, after)).await?;
         orphans.extend(&later);
     }
     let bystanders = find_bystanders(shared, std::mem::take(&mut window.silent), &orphans).await?;

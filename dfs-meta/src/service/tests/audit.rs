@@ -78,7 +78,7 @@ async fn a_server_signs_each_checkpoint_once_and_remembers_it() {
     let sign = |witness: &Witness, world: &World| {
         let state = &world.shared.state;
         let next = state.audit_checkpoint().unwrap().unwrap();
-        witness.sign(&next, |signed| state.audit_continues(signed, &next))
+        witness.sign(&next, |signed| Ok(state.audit_continues(signed, &next)?))
     };
     for round in 1..=3 {
         world.session().await;
