@@ -165,6 +165,7 @@ impl Mount {
         let what = || format!("programs that run from inode {inode}");
         let is_over = run.is_some_and(|run| run.is_over);
         let deadline = Instant::now() + if is_over { END_PATIENCE } else { PATIENCE };
+        self.session.make_known(&[inode], deadline).await?;
         match self
             .session
             .ask_leader(&request, deadline, Duration::ZERO, &what)

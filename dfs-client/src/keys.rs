@@ -144,10 +144,9 @@ impl Keys {
         KeyClaim { session, volume, inode }
     }
 
-    /// Makes the key of a file that gets this reserved inode number, in a held directory. Only
-    /// directories of the default volume are held.
-    pub(crate) fn for_reserved(&self, session: SessionId, inode: InodeId) -> Result<NewKey> {
-        let (volume, data) = (VolumeId::DEFAULT, NewData::LikeInode);
+    /// Makes the key of a file that gets this reserved inode number, in a held directory.
+    pub(crate) fn for_reserved(&self, session: SessionId, volume: VolumeId, inode: InodeId) -> Result<NewKey> {
+        let data = NewData::LikeInode;
         let wrapped = self.new_key(session, self.binding(volume, data.id(session, inode)))?;
         Ok(NewKey { volume, data, wrapped })
     }
@@ -263,7 +262,7 @@ impl Keys {
         Ok(self.known.lock().ring.rewrap(binding, &file.key, directory.volume)?)
     }
 
-    fn is_prepared(&self, claim: KeyClaim) -> bool {
+    pub(crate) fn is_prepared(&self, claim: KeyClaim) -> bool {
         let is_current = |fetched: &Fetched| fetched.claim.session == claim.session;
         self.service.is_none() || self.known.lock().fetched.get(&claim.volume).is_some_and(is_current)
     }

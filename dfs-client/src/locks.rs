@@ -52,7 +52,7 @@ impl Mount {
         wait: LockWait,
         stop: &CancellationToken,
     ) -> Result<()> {
-        let locks = self.locks.of(file);
+        let locks = self.locks.of(file.session, file.inode);
         let mut released = locks.released.subscribe();
         let claiming = Claiming::begin(&locks, wanted.owner);
         let mut waiting = None;

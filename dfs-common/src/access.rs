@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -413,11 +414,14 @@ impl fmt::Debug for AccessKey {
     }
 }
 
-/// Lets a user reach the data of one file in one session.
+/// Lets a user reach the data of one file in one session, or write that of files to come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capability {
     pub session: SessionId,
     pub data: DataId,
+    /// How many numbers after `data` it covers as well. Those belong to files that the session may
+    /// still create. They can be written, but not read, in any table.
+    pub following: u64,
     pub read: bool,
     pub write: bool,
     /// The file's truncation epoch. Chunks remember the highest that they are told, so a user
@@ -429,6 +433,14 @@ pub struct Capability {
     pub tag: [u8; 16],
 }
 
+impl Capability {
+    #[must_use]
+    pub fn covers(&self, data: DataId) -> bool {
+        let distance = data.number.checked_sub(self.data.number);
+        data.origin == self.data.origin && distance.is_some_and(|distance| distance <= self.following)
+    }
+}
+
 impl AccessKey {
     /// Authenticates everything in the capability, and the user who may use it.
     fn tag(&self, user: UserId, capability: &Capability) -> [u8; 16] {
@@ -438,6 +450,7 @@ impl AccessKey {
             capability.session.0,
             capability.data.origin.0,
             capability.data.number,
+            capability.following,
             capability.cut.0,
             u64::from(capability.table.0),
             capability.epoch.0,
@@ -462,6 +475,7 @@ impl AccessKey {
         let mut capability = Capability {
             session,
             data,
+            following: 0,
             read,
             write,
             cut,
@@ -471,6 +485,20 @@ impl AccessKey {
         };
         capability.tag = self.tag(user, &capability);
         capability
+    }
+
+    /// A capability for the data of the files that will get these reserved inode numbers.
+    #[must_use]
+    pub fn grant_reserved(&self, user: UserId, session: SessionId, numbers: Range<u64>) -> Option<Capability> {
+        let place = (DataId::numbered(numbers.start), CutEpoch::NONE, ChainTableId(0));
+        let mut capability = self.grant(user, session, place, (false, true));
+        capability.following = numbers
+            .end
+            .saturating_sub(numbers.start)
+            .checked_sub(1)
+            .filter(|&it| it > 0)?;
+        capability.tag = self.tag(user, &capability);
+        Some(capability)
     }
 
     /// Whether a server made this capability for that user. It may be of an earlier epoch.

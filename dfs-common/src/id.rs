@@ -88,8 +88,8 @@ id! {
     SessionId(u64)
 }
 
-/// Exclusive access of one session to an inode: until the epoch ends, no other session reads or
-/// changes it. This is the simplest form of an NFSv4 delegation or a CephFS capability.
+/// Exclusive access of one session to an inode: no other session reads or changes it until it is
+/// returned or the epoch ends. This is the simplest form of an NFSv4 delegation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Hold {
     pub session: SessionId,

@@ -6,7 +6,7 @@ use crate::error::ErrorCode;
 use crate::layout::Layout;
 use crate::time::Timestamp;
 use crate::units::{LINK_MAX, SYMLINK_MAX_BYTES};
-use crate::wire::namespace::{Caller, FileKind, RenameMode, SetAttributes, SetTime, WriteCommit};
+use crate::wire::namespace::{Attributes, Caller, FileKind, RenameMode, SetAttributes, SetTime, WriteCommit};
 
 /// The bits of a mode that an inode stores.
 pub const MODE_BITS: u32 = 0o7777;
@@ -165,4 +165,21 @@ pub fn check_replacement(moved: FileKind, replaced: FileKind) -> Result<(), Erro
         (false, true) => Err(ErrorCode::IsDirectory),
         _ => Ok(()),
     }
+}
+
+/// Whether somebody may lose permissions if mode, uid and gid change like this, or may still write
+/// to a file that becomes setuid or setgid.
+#[must_use]
+pub const fn restricts((mode, uid, gid): (u32, u32, u32), (new_mode, new_uid, new_gid): (u32, u32, u32)) -> bool {
+    let removed = mode & !new_mode & 0o777 != 0;
+    let gains_identity = new_mode & !mode & 0o6000 != 0;
+    removed || gains_identity || uid != new_uid || gid != new_gid
+}
+
+/// The same for a change of these attributes.
+#[must_use]
+pub fn restricts_with(before: &Attributes, set: &SetAttributes) -> bool {
+    let mode = mode_after(before.mode, before.kind, set);
+    let after = (mode, set.uid.unwrap_or(before.uid), set.gid.unwrap_or(before.gid));
+    restricts((before.mode, before.uid, before.gid), after)
 }

@@ -7,6 +7,7 @@
 #![deny(clippy::disallowed_types)]
 
 pub mod access;
+pub mod actor;
 pub mod backoff;
 pub mod cause;
 pub mod chain;

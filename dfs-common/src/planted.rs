@@ -115,6 +115,7 @@ bugs! {
         SilenceEndless = "a silent mount keeps others waiting until its session ends";
         ReadPassesWriter = "a read does not wait for buffered writes";
         TwoWriters = "a write lease is granted while another mount has it";
+        HoldTakenEarly = "a hold is taken while its mount may still rely on it";
         ReturnedUnflushed = "a write lease is returned before the buffer is sent";
         LeasesUnnamed = "a mount does not name its write leases to a new leader";
         OvertakenSent = "appends are sent although another mount has extended the file";

@@ -86,6 +86,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "dfs-common",
             "dfs-file",
             "dfs-lease",
+            "dfs-namespace",
             "dfs-crypto",
             "dfs-metrics",
             "dfs-tasks",
@@ -123,8 +124,6 @@ const ARROWS: &[(&str, &[&str])] = &[
 
 /// What the tests inside a crate may use in addition.
 const TEST_ARROWS: &[(&str, &str)] = &[
-    // They compare what a mount predicts with what the metadata group does.
-    ("dfs-client", "dfs-namespace"),
     ("dfs-client", "dfs-audit"),
     // The simulator of mounts runs the real service.
     ("dfs-client", "dfs-meta"),

@@ -1,5 +1,5 @@
-//! Leases on names, attributes and files: the leader's table of who may cache what and who may
-//! buffer writes, and a mount's cache. Pure.
+//! The rights of mounts: the leader's table of who may cache, write, change names, lock and run
+//! programs, and a mount's cache. Pure.
 //!
 //! A mount answers lookups and `stat` from its cache without asking anybody, and still shows no
 //! outdated name or attribute: before the leader changes an inode, it recalls the leases that other
@@ -8,6 +8,9 @@
 //!
 //! A write lease on a file belongs to one session, which may buffer writes to the file. Before the
 //! leader answers anybody else about the file, it gets the lease back, and with it all writes.
+//!
+//! A hold lets one session change an inode and report that later. All rights are renewed by one
+//! request, whose answer brings all recalls.
 //!
 //! Invariants:
 //! - No change is applied while another session may still answer from its cache about an inode that
@@ -24,12 +27,14 @@
 #![cfg_attr(test, allow(clippy::too_many_lines, reason = "rules for the product"))]
 #![deny(clippy::disallowed_types)]
 
+mod access;
 mod answers;
 mod cache;
 mod call;
 mod grant;
 mod listings;
 mod recent;
+mod sharing;
 mod shown;
 mod siblings;
 mod table;
@@ -37,11 +42,12 @@ mod table;
 mod tests;
 mod writes;
 
+pub use access::Access;
 pub use answers::{files, is_certain, subjects};
 pub use cache::{Asked, Changed, NamespaceCache, RunHeard};
 pub use call::{Call, CallState};
 pub use grant::{KEPT, ToWrite};
 pub use listings::Page;
 pub use shown::{Outdated, Shown};
-pub use table::{Access, Claim, LeaseTable, ReadMark, Wait};
+pub use table::{Claim, HoldWait, LeaseTable, ReadMark, Restriction, Trust, Wait};
 pub use writes::WriteLeases;

@@ -3,7 +3,7 @@
 //! The kernel keeps every answer for a short time. It drops attributes earlier if it is told
 //! to, but not names. So a mount that must drop a name waits until that time is over.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use dfs_common::InodeId;
 
@@ -63,6 +63,14 @@ impl Shown {
     /// but moves them to other directories.
     pub fn renamed(&mut self) {
         self.renamed = self.first + self.given.len() as u64;
+    }
+
+    /// Notes that this mount no longer holds these inodes. It had no lease on their directories, so
+    /// it may not be told when those change.
+    pub fn released(&mut self, inodes: &BTreeSet<InodeId>) {
+        for given in &mut self.given {
+            given.changed.1 |= given.parent.is_some() && inodes.contains(&given.inode);
+        }
     }
 
     /// Notes that these inodes have changed, and returns what the kernel has to drop.

@@ -216,6 +216,7 @@ mod tests {
                 callbacks: Vec::new(),
                 kept: false,
                 alone: false,
+                ..Recalls::default()
             });
         });
         assert_eq!((mount.listed, mount.fetched), (0, 0));

@@ -8,26 +8,30 @@
 
 mod callbacks;
 mod holder;
+mod holds;
 mod leased;
+mod programs;
 mod users;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::num::NonZeroUsize;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{
     Grant, GrantNumber, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteRecall,
 };
-use dfs_common::wire::meta::SESSION_LEASE_MS;
+use dfs_common::wire::meta::{Run, SESSION_LEASE_MS};
 use dfs_common::{InodeId, SessionId, VolumeId};
-use lru::LruCache;
 
+use crate::access::Access;
 use crate::grant::KEPT;
 use crate::recent::{Mark, RecentChanges};
+use crate::sharing::Sharing;
 
 use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
+use holds::Holds;
+pub use holds::{HoldWait, Restriction, Trust};
 use leased::{Lease, Leased, Recalled, Writer};
 
 /// Maximum number of inodes in the table, at some 110 bytes each. When it is full, the session with
@@ -58,30 +62,9 @@ const OVERDUE_MS: u64 = 60_000;
 /// them up.
 const ON_THEIR_WAY_MS: u64 = 35_000;
 
-/// After a change that had to recall leases, no session should hold the inode for this long: giving
-/// up the hold would cost more than it had saved.
-const SHARED_MS: u64 = 10_000;
-
-/// Maximum number of inodes that are remembered as shared.
-const SHARED_MAX: NonZeroUsize = NonZeroUsize::new(1 << 12).unwrap();
-
 /// Maximum number of inodes that are not leased because of [`COOLING_MS`]. With more, the oldest
 /// are leased again early.
 const COOLING_MAX: usize = 4_096;
-
-/// What a session is about to do with some inodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// It reads them: no other session may have buffered writes of them.
-    Read,
-    /// It changes them: no other session may answer from its cache about them either.
-    Change,
-    /// It gets the write leases on them, under the conditions of a change.
-    Write,
-    /// The leader records the length of a file that was left growing. That is a change, except that
-    /// a write lease stays: its holder cannot write back before the length is known.
-    Measure,
-}
 
 impl Access {
     fn waits_for(self, writer: &Writer, by: SessionId) -> bool {
@@ -94,6 +77,8 @@ impl Access {
 #[must_use]
 pub struct Claim {
     term: u64,
+    /// Requests for write leases are granted in this order.
+    number: u64,
     by: SessionId,
     access: Access,
     inodes: Vec<InodeId>,
@@ -148,8 +133,13 @@ pub struct LeaseTable {
     inodes: BTreeMap<InodeId, Leased>,
     changes: RecentChanges,
     cooling: VecDeque<(u64, InodeId)>,
-    /// Inodes that several sessions use, and until when that counts.
-    shared: LruCache<InodeId, u64>,
+    sharing: Sharing,
+    holds: BTreeMap<SessionId, Holds>,
+    /// Changes under way that may take permissions from users.
+    restrictions: Vec<Restriction>,
+    programs: BTreeMap<InodeId, BTreeMap<SessionId, Run>>,
+    /// Number of the last claim.
+    claims: u64,
     swept_ms: u64,
     /// Rises when a change that waits may go on.
     forgotten: u64,
@@ -182,7 +172,11 @@ impl LeaseTable {
             inodes: BTreeMap::new(),
             changes: RecentChanges::default(),
             cooling: VecDeque::new(),
-            shared: LruCache::new(SHARED_MAX),
+            sharing: Sharing::default(),
+            holds: BTreeMap::new(),
+            restrictions: Vec::new(),
+            programs: BTreeMap::new(),
+            claims: 0,
             swept_ms: 0,
             forgotten: 0,
             lapsed: BTreeMap::new(),
@@ -214,6 +208,7 @@ impl LeaseTable {
     /// Processes the recalls that a session confirms. `false`: it has to start another run first.
     pub fn hear(&mut self, question: &RecallQuestion) -> bool {
         let session = question.session;
+        self.hear_holds(session, question.holds);
         let holder = self.sessions.entry(session).or_insert_with(|| Holder::new(session));
         if question.run.term != self.term || question.run.number != holder.wanted_run() {
             return false;
@@ -273,6 +268,7 @@ impl LeaseTable {
         self.sessions
             .get(&session)
             .is_none_or(|holder| !holder.joined || holder.is_full || !holder.open.is_empty())
+            || self.must_tell_of_recall(session)
     }
 
     /// The answer to a request for recalls. It renews the session's leases.
@@ -285,12 +281,8 @@ impl LeaseTable {
                     term,
                     number: first_run(session),
                 },
-                inodes: Vec::new(),
-                number: 0,
-                write_leases: Vec::new(),
-                callbacks: Vec::new(),
-                kept: false,
                 alone,
+                ..Recalls::default()
             };
         };
         let oldest = holder.open.front().and_then(|recall| recall.sent_ms);
@@ -305,30 +297,30 @@ impl LeaseTable {
         for recall in holder.open.iter_mut().take(RECALLS_TOGETHER) {
             recall.sent_ms = recall.sent_ms.or(Some(now_ms));
         }
-        let sent = || holder.open.iter().take(RECALLS_TOGETHER);
-        let (mut inodes, mut write_leases, mut callbacks) = (Vec::new(), Vec::new(), Vec::new());
-        for &Recall {
-            number, inode, kind, ..
-        } in sent()
-        {
-            match kind {
-                RecallKind::Cache => inodes.push(inode),
-                RecallKind::Write(recall) => write_leases.push(recall),
-                RecallKind::Callback(kind) => callbacks.push(Callback { number, inode, kind }),
-            }
-        }
-        Recalls {
+        let mut answer = Recalls {
             run: LeaseRun {
                 term,
                 number: holder.wanted_run(),
             },
-            inodes,
-            number: sent().next_back().map_or(holder.recalls, |recall| recall.number),
-            write_leases,
-            callbacks,
+            number: holder.recalls,
             kept: holder.kept,
             alone,
+            ..Recalls::default()
+        };
+        for &Recall {
+            number, inode, kind, ..
+        } in holder.open.iter().take(RECALLS_TOGETHER)
+        {
+            answer.number = number;
+            match kind {
+                RecallKind::Cache => answer.inodes.push(inode),
+                RecallKind::Write(recall) => answer.write_leases.push(recall),
+                RecallKind::Hold(recall) => answer.holds.push(recall),
+                RecallKind::Locks => answer.locks.push(inode),
+                RecallKind::Callback(kind) => answer.callbacks.push(Callback { number, inode, kind }),
+            }
         }
+        answer
     }
 
     /// To be called before state is read, for [`LeaseTable::grant`].
@@ -358,8 +350,9 @@ impl LeaseTable {
         }
         let mut except = Vec::new();
         for inode in inodes {
+            self.sharing.read(now_ms, session, inode);
             let leased = self.inodes.entry(inode).or_default();
-            let is_busy = (leased.changes + leased.write_requests > 0 && !planted::is(Bug::GrantDuringChange))
+            let is_busy = (leased.is_changing() && !planted::is(Bug::GrantDuringChange))
                 || leased.writer.is_some_and(|writer| writer.session != session)
                 || leased.cooling_until_ms > now_ms
                 || self.changes.changed_since(since.mark, inode);
@@ -431,12 +424,17 @@ impl LeaseTable {
     ) -> Claim {
         let inodes: BTreeSet<InodeId> = inodes.into_iter().collect();
         let mut disturbs = self.unheard.iter().any(|&session| session != by);
+        self.claims += 1;
         for &inode in &inodes {
-            *self.inodes.entry(inode).or_default().claims(access) += 1;
+            self.inodes.entry(inode).or_default().begin(access, (self.claims, by));
             disturbs |= self.recall(now_ms, by, access, inode);
+            if access != Access::Read {
+                self.sharing.changed(now_ms, by, inode);
+            }
         }
         Claim {
             term: self.term,
+            number: self.claims,
             by,
             access,
             inodes: inodes.into_iter().collect(),
@@ -461,7 +459,7 @@ impl LeaseTable {
             }
         }
         if any {
-            self.shared.put(inode, now_ms + SHARED_MS);
+            self.sharing.watch(now_ms, by, inode);
         }
         if let Some(writer) = leased.writer.as_mut().filter(|writer| access.waits_for(writer, by)) {
             any = true;
@@ -561,9 +559,8 @@ impl LeaseTable {
             is_alone &= !self.changes.changed_since(claim.since, inode);
             let leased = self.inodes.entry(inode).or_default();
             is_alone &= leased.changes == 1;
-            let claims = leased.claims(claim.access);
-            *claims = claims.saturating_sub(1);
-            self.forgotten += u64::from(leased.write_requests > 0);
+            leased.end(claim.access, claim.number);
+            self.forgotten += u64::from(!leased.write_requests.is_empty());
             if claim.disturbs && changes {
                 leased.cooling_until_ms = now_ms + COOLING_MS;
                 self.cooling.push_back((leased.cooling_until_ms, inode));
@@ -595,6 +592,8 @@ impl LeaseTable {
         self.leave_unfenced(now_ms, session);
         self.sessions.remove(&session);
         self.volumes.remove(&session);
+        self.holds.remove(&session);
+        self.end_programs(session);
         self.unheard.remove(&session);
         self.forgotten += 1;
     }
@@ -611,14 +610,6 @@ impl Leased {
             && writer.run <= run
         {
             self.unfenced_until_ms = until_ms;
-        }
-    }
-
-    const fn claims(&mut self, access: Access) -> &mut u32 {
-        match access {
-            Access::Read => &mut self.reads,
-            Access::Change | Access::Measure => &mut self.changes,
-            Access::Write => &mut self.write_requests,
         }
     }
 }

@@ -237,6 +237,7 @@ impl World {
             wait_ms: 0,
             writing: mount.joins.clone().unwrap_or_default(),
             last_grant: mount.writes.last_grant(),
+            holds: None,
         };
         self.steps.push((at, Step::Question(question, self.now_ms)));
     }
@@ -312,6 +313,7 @@ impl World {
                         callbacks: vec![],
                         kept: false,
                         alone: false,
+                        ..Recalls::default()
                     },
                     0,
                 ),
@@ -620,6 +622,7 @@ pub(crate) fn join(table: &mut LeaseTable, mount: usize, now_ms: u64, inodes: &[
         wait_ms: 0,
         writing: vec![],
         last_grant: GrantOrder::default(),
+        holds: None,
     };
     assert!(!table.hear(&question));
     question.run = table.answer(now_ms, question.session).run;
@@ -846,6 +849,7 @@ fn a_new_leader_lets_a_mount_keep_the_files_that_it_has_written_to() {
         wait_ms: 0,
         writing: vec![FILES[0]],
         last_grant: GrantOrder::default(),
+        holds: None,
     };
     assert!(!table.hear(&question));
     question.run = table.answer(1_010, question.session).run;
@@ -869,6 +873,7 @@ fn ask_to_keep(table: &mut LeaseTable, mount: usize, last_grant: GrantOrder) {
         wait_ms: 0,
         writing: vec![FILES[0]],
         last_grant,
+        holds: None,
     };
     assert!(!table.hear(&question));
     question.run = table.answer(1_000, question.session).run;
@@ -904,24 +909,22 @@ fn a_length_is_recorded_without_waiting_for_the_writer() {
 }
 
 #[test]
-fn what_another_mount_uses_is_shared_for_a_while() {
+fn what_two_mounts_change_is_shared_for_a_while() {
     let mut table = LeaseTable::new(1, 0, []);
     let reader = join(&mut table, 1, 5_000, &FILES);
-    assert!(table.is_shared(5_000, session(0), FILES[0]));
-    assert!(!table.is_shared(5_000, reader.session, FILES[0]), "by its own mount");
-    assert!(!table.is_shared(5_000, session(0), DIRECTORY));
+    assert!(!table.is_shared(5_000, FILES[0]), "a hold may recall that lease");
     let change = table.begin(5_000, session(0), Access::Change, [FILES[0]]);
     let _ = table.answer(5_000, reader.session);
     let confirmed = RecallQuestion { done: 1, ..reader };
     assert!(table.hear(&confirmed));
     let _ = table.end(5_000, &change);
-    assert!(table.is_shared(14_999, session(0), FILES[0]));
-    assert!(!table.is_shared(15_000, session(0), FILES[0]));
+    assert!(!table.is_shared(5_000, FILES[0]));
+    let change = table.begin(5_100, confirmed.session, Access::Change, [FILES[0]]);
+    let _ = table.end(5_100, &change);
+    assert!(table.is_shared(7_099, FILES[0]) && !table.is_shared(7_099, DIRECTORY));
+    assert!(!table.is_shared(7_100, FILES[0]));
     let _ = lease_to_write(&mut table, 15_000, &confirmed, FILES[0]);
-    assert!(
-        table.is_shared(15_000, confirmed.session, FILES[0]),
-        "somebody writes to it"
-    );
+    assert!(table.is_shared(15_000, FILES[0]), "somebody writes to it");
 }
 
 #[test]

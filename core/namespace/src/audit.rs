@@ -90,7 +90,10 @@ fn action(op: &NamespaceOp) -> (&'static str, bool) {
         NamespaceOp::RemoveXattr { name, .. } => ("remove-xattr", grants(name)),
         NamespaceOp::SetPolicy { .. } => ("set-policy", true),
         NamespaceOp::SetAccess { .. } => ("set-access", true),
-        NamespaceOp::Lock { .. } | NamespaceOp::Unlock { .. } | NamespaceOp::ReturnLocks { .. } => ("lock", false),
+        NamespaceOp::Lock { .. }
+        | NamespaceOp::Unlock { .. }
+        | NamespaceOp::ReturnLocks { .. }
+        | NamespaceOp::ReturnHolds { .. } => ("lock", false),
         NamespaceOp::Restore { .. } => ("restore", true),
     }
 }

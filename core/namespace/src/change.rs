@@ -21,9 +21,12 @@ pub fn change<S: Rows + ?Sized>(
     context: Context<'_>,
     op: &NamespaceOp,
 ) -> OpResult<NamespaceChange> {
+    let is_shown = context.inode.is_some() && op.takes_room() && op.subject().is_none();
+    let held_creation = is_shown.then_some(Cause::HeldCreation(context.session));
     let Some(user) = context.user else {
         let change = ops::apply(&mut Transaction::new(rows, counters, hasher, context), op)?;
-        volumes::account(rows, counters, Cause::of_host(context.session, context.caller, op))?;
+        let cause = held_creation.unwrap_or(Cause::of_host(context.session, context.caller, op));
+        volumes::account(rows, counters, cause)?;
         return Ok(change);
     };
     let checker = Checker::new(&*rows, hasher, context.session, user);
@@ -32,7 +35,7 @@ pub fn change<S: Rows + ?Sized>(
     rows.charge(levels);
     verdict?;
     let mut change = ops::apply(&mut Transaction::new(rows, counters, hasher, context), op)?;
-    volumes::account(rows, counters, Cause::Change(context.session))?;
+    volumes::account(rows, counters, held_creation.unwrap_or(Cause::Change(context.session)))?;
     Checker::new(&*rows, hasher, context.session, user).show_change(&mut change)?;
     Ok(change)
 }

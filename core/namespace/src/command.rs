@@ -4,6 +4,7 @@
 pub use dfs_chain::ClusterEvent;
 use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::keys::{KeyEvent, KeyReplacement, LogMark};
 use dfs_common::wire::members::MemberKey;
 use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, HeldChange, NodeAction, Reservation, UpdateId};
@@ -86,8 +87,8 @@ pub enum CommandKind {
         server: MetaId,
         place: MetaPlace,
     },
-    /// A session wants to hold a directory that exists already, and files in it.
-    Hold {
+    /// Only in logs up to format 18: like `Hold`, but not in volumes.
+    HoldOutsideVolumes {
         hold: Hold,
         directory: InodeId,
         files: Vec<InodeId>,
@@ -171,8 +172,8 @@ pub enum CommandKind {
     Opened(Vec<Open>),
     /// Changes that one session has made under holds, in order.
     HeldChanges(Vec<HeldChange>),
-    /// A change of the namespace. Its answer is remembered under (session, sequence).
-    CheckedChange(ChangeRequest),
+    /// Only in logs up to format 18: like `CheckedChange`, but it grants no hold in a volume.
+    ChangeOfFormat18(ChangeRequest),
     /// Like `By`, for a request that may arrive again. Only its first copy is carried out.
     Once {
         id: UpdateId,
@@ -185,6 +186,15 @@ pub enum CommandKind {
         place: MetaPlace,
     },
     SetAuditDays(u32),
+    /// A change of the namespace. Its answer is remembered under (session, sequence).
+    CheckedChange(ChangeRequest),
+    /// A session wants to hold a directory that exists already, and files in it.
+    Hold {
+        hold: Hold,
+        directory: InodeId,
+        files: Vec<InodeId>,
+    },
+    AllowInodes(InodeRequest),
 }
 
 /// Somebody has read a file, or has got the means to, for the audit trail.

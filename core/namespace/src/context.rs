@@ -1,9 +1,8 @@
 //! What an operation depends on besides the rows.
 
+use dfs_common::actor::Actor;
 use dfs_common::wire::namespace::Caller;
 use dfs_common::{HoldEpoch, InodeId, RoutingTable, SessionId, Timestamp};
-
-use crate::access::actor::Actor;
 
 /// What an operation needs from outside.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +14,7 @@ pub struct Context<'a> {
     pub hold: Option<HoldEpoch>,
     /// The change was made under a hold that has ended, and its premise is still true.
     pub(crate) is_late: bool,
+    pub(crate) holds_in_volumes: bool,
     /// A removed directory stays in the trash for as long as its entries do.
     pub(crate) keeps_paths: bool,
     /// The inode number that the mount has already shown for the new inode.

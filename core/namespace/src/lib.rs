@@ -29,6 +29,7 @@ mod conditions;
 mod conflicts;
 mod context;
 mod data_ids;
+mod inode_allowances;
 mod locked;
 mod name_hash;
 mod obstacle;
@@ -49,6 +50,7 @@ mod oracle;
 #[cfg(test)]
 mod tests;
 
+pub use access::predict::{HeldInodes, predict_permission, predict_rights};
 pub use audit::is_denial;
 pub use change::change;
 pub use context::Context;

@@ -8,12 +8,14 @@ use crate::store::StoreError;
 /// What must happen before a request can look at an inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Obstacle {
-    /// Another session holds it, and must release it.
-    Held(Hold),
+    /// Its volume has promised the last inodes to this epoch, which must end.
+    Allowance(Hold),
     /// Its length must be found.
     Growing(Growing),
     /// This session decides about its locks, and must return that delegation.
     Locks { inode: InodeId, session: SessionId },
+    /// Another session holds it, and must return it.
+    Held { inode: InodeId, hold: Hold },
 }
 
 /// A file whose writer is gone and did not report its final length.

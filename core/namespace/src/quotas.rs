@@ -1,7 +1,8 @@
-//! What each user and group has in a volume, and may have; and the allowances that sessions have
-//! for them. `volumes` has the rules.
+//! What a volume, and each user and group in it, has and may have; and the allowances of bytes that
+//! sessions have for them. `volumes` has the rules.
 
-use dfs_common::{Account, Owner, Quota, SessionId, VolumeId};
+use dfs_common::{Account, InodeId, Owner, Quota, SessionId, VolumeId, VolumeLimits, VolumeUsage};
+use serde::{Deserialize, Serialize};
 
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 
@@ -129,4 +130,30 @@ pub(crate) fn draw<S: Rows + ?Sized>(
         *left = take(rows, *owner, *left)?;
     }
     Ok((Allowances(taken), all))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct VolumeRow {
+    /// Its directory.
+    pub(crate) root: InodeId,
+    pub(crate) limits: VolumeLimits,
+}
+
+pub(crate) fn volume<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Option<VolumeRow>, StoreError> {
+    store::get(rows, &keys::volume(volume))
+}
+
+pub(crate) fn usage<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<VolumeUsage, StoreError> {
+    Ok(store::get(rows, &keys::usage(volume))?.unwrap_or_default())
+}
+
+/// Limits and usage of an account. `None`: of the whole volume.
+pub(crate) fn of<R: Rows + ?Sized>(rows: &R, id: VolumeId, account: Option<Account>) -> Result<Quota, StoreError> {
+    match account {
+        Some(account) => get(rows, id, account),
+        None => Ok(Quota {
+            limits: volume(rows, id)?.map(|row| row.limits).unwrap_or_default(),
+            usage: usage(rows, id)?,
+        }),
+    }
 }

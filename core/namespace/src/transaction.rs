@@ -50,7 +50,7 @@ pub(crate) fn get_listed<R: Rows + ?Sized>(
     {
         match (is_valid(rows, hold)?, hold.session == asker) {
             (true, true) => {}
-            (true, false) => return Err(OpError::Obstructed(Obstacle::Held(hold))),
+            (true, false) => return Err(OpError::Obstructed(Obstacle::Held { inode, hold })),
             (false, _) => left = row.left_growing(inode),
         }
     }

@@ -16,10 +16,11 @@ use dfs_common::{
     Account, ErrorCode, InodeId, KekVersion, Owner, Quota, Reason, SessionId, VolumeChange, VolumeId, VolumeLimits,
     VolumeUsage,
 };
-use serde::{Deserialize, Serialize};
 
-use crate::obstacle::OpResult;
+use crate::inode_allowances;
+use crate::obstacle::{Obstacle, OpError, OpResult};
 use crate::quotas::{self, Allowances, Holder};
+pub(crate) use crate::quotas::{VolumeRow, of as quota, usage, volume as get};
 use crate::rows::{Body, Counters, InodeRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::need_directory;
@@ -76,19 +77,14 @@ impl Reason for Refusal {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct VolumeRow {
-    /// Its directory.
-    pub(crate) root: InodeId,
-    pub(crate) limits: VolumeLimits,
-}
-
 /// Who makes a change, and whether the data that it records exists already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// A report of what was written. It cannot be refused any more.
     Report(SessionId),
     Change(SessionId),
+    /// A creation that its mount has already shown.
+    HeldCreation(SessionId),
     /// The group's own work.
     System,
 }
@@ -199,6 +195,7 @@ fn add<S: Rows + ?Sized>(
         rows.delete(keys::volume(volume));
         rows.delete(keys::usage(volume));
         quotas::forget(rows, volume)?;
+        inode_allowances::forget(rows, volume)?;
         return record_opens(rows, (volume, false));
     }
     let counts_owners = quotas::counts_owners(rows, volume)?;
@@ -217,6 +214,7 @@ fn add<S: Rows + ?Sized>(
         let owner = by_owner.iter().find(|(_, change)| change.bytes > 0);
         (covered, allowances) = quotas::draw(rows, (volume, session, owner.map(|(&owner, _)| owner)), grown)?;
     }
+    let mut has_allowance = None;
     for (account, change) in changes {
         let Quota { limits, usage } = quota(rows, volume, account)?;
         let usage = change.applied_to(usage);
@@ -224,7 +222,7 @@ fn add<S: Rows + ?Sized>(
             None => rows.put(keys::usage(volume), store::encode(&usage)?),
             Some(account) => quotas::put(rows, (volume, account), Quota { limits, usage })?,
         }
-        if !matches!(cause, Cause::Change(_)) {
+        if !matches!(cause, Cause::Change(_) | Cause::HeldCreation(_)) {
             continue;
         }
         let reserved = allowances.bytes(account);
@@ -235,27 +233,45 @@ fn add<S: Rows + ?Sized>(
         {
             return Err(too_many_bytes(volume, account, limit).into());
         }
-        if let Some(limit) = limits.inodes.filter(|&limit| change.inodes > 0 && usage.inodes > limit) {
-            let of_account = |account| Refusal::OverQuota(volume, account, limit, "inodes");
-            return Err(account.map_or(Refusal::TooManyInodes(volume, limit), of_account).into());
+        let Some(limit) = limits.inodes.filter(|_| change.inodes > 0) else {
+            continue;
+        };
+        if let (Cause::HeldCreation(session), None, Some(&owner)) = (cause, has_allowance, owner_of_new(by_owner)) {
+            has_allowance = Some(inode_allowances::draw(rows, (volume, owner), session)?);
+        }
+        if has_allowance != Some(true) {
+            check_inodes(rows, (volume, account), usage.inodes, limit)?;
         }
     }
     Ok(())
 }
 
-/// Limits and usage of an account. `None`: of the whole volume.
-pub(crate) fn quota<R: Rows + ?Sized>(
+fn owner_of_new(by_owner: &BTreeMap<Owner, Change>) -> Option<&Owner> {
+    by_owner
+        .iter()
+        .find(|(_, change)| change.inodes > 0)
+        .map(|(owner, _)| owner)
+}
+
+/// Checks that an account may have so many inodes. An allowance that is in the way is recalled.
+fn check_inodes<R: Rows + ?Sized>(
     rows: &R,
-    volume: VolumeId,
-    account: Option<Account>,
-) -> Result<Quota, StoreError> {
-    match account {
-        Some(account) => quotas::get(rows, volume, account),
-        None => Ok(Quota {
-            limits: get(rows, volume)?.map(|row| row.limits).unwrap_or_default(),
-            usage: usage(rows, volume)?,
-        }),
+    (volume, account): (VolumeId, Option<Account>),
+    inodes: u64,
+    limit: u64,
+) -> OpResult<()> {
+    let Some(mut left) = limit.checked_sub(inodes) else {
+        let of_account = |account| Refusal::OverQuota(volume, account, limit, "inodes");
+        return Err(account.map_or(Refusal::TooManyInodes(volume, limit), of_account).into());
+    };
+    for allowance in inode_allowances::all(rows, volume)?
+        .iter()
+        .filter(|it| it.counts_for(account))
+    {
+        let obstacle = OpError::Obstructed(Obstacle::Allowance(allowance.hold));
+        left = left.checked_sub(allowance.inodes).ok_or(obstacle)?;
     }
+    Ok(())
 }
 
 /// Sets an allowance to `wanted` bytes, or to less if there is not enough room, but not to less
@@ -405,10 +421,6 @@ pub(crate) fn same(from: &InodeRow, to: &InodeRow) -> OpResult<()> {
     Err(Refusal::Between(from.volume, to.volume).into())
 }
 
-pub(crate) fn get<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Option<VolumeRow>, StoreError> {
-    store::get(rows, &keys::volume(volume))
-}
-
 /// The volume, unless its directory is in the trash.
 pub(crate) fn existing<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Option<VolumeRow>, StoreError> {
     let Some(found) = get(rows, volume)? else {
@@ -417,8 +429,4 @@ pub(crate) fn existing<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<O
     Ok(InodeRow::get(rows, found.root)?
         .filter(|root| root.nlink > 0)
         .map(|_| found))
-}
-
-pub(crate) fn usage<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<VolumeUsage, StoreError> {
-    Ok(store::get(rows, &keys::usage(volume))?.unwrap_or_default())
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use dfs_common::Result;
 use dfs_common::wire::Lane;
 use dfs_common::wire::storage::StorageRequest;
+use dfs_common::{Capability, DataId, Result};
 use tokio::time::Instant;
 
 use super::Chunks;
@@ -12,11 +12,37 @@ use super::delivery::ATTEMPT;
 use super::members::{Ask, Member};
 
 impl Chunks {
-    /// Shows these members that the user of this mount may use the inode.
-    pub(super) async fn show_capability(&self, order: &[Member], ask: &Ask<'_>, time: Duration) -> Result<()> {
-        let capability = self.session.capability(ask.inode, Instant::now() + time).await;
-        let capability = capability.map_err(|error| error.context((ask.what)()))?;
-        let request = StorageRequest::Present(vec![capability]);
+    /// The capabilities for a request. Once a node has the one for reserved numbers, writes to
+    /// further new files need none of their own.
+    async fn capabilities(
+        &self,
+        request: &StorageRequest,
+        ask: &Ask<'_>,
+        deadline: Instant,
+    ) -> Result<Vec<Capability>> {
+        let mut all = Vec::new();
+        if let StorageRequest::Mutate(mutate) = request
+            && mutate.chunk.data == DataId::numbered(ask.inode.0)
+            && let Some(reserved) = self.session.reserved_capability(ask.inode, deadline).await
+        {
+            all.push(reserved);
+            if reserved.covers(mutate.chunk.data) && mutate.cut <= reserved.cut {
+                return Ok(all);
+            }
+        }
+        all.push(self.session.capability(ask.inode, deadline).await?);
+        Ok(all)
+    }
+
+    /// Shows these members that the user of this mount may make the request.
+    pub(super) async fn show_capability(
+        &self,
+        order: &[Member],
+        (request, ask): (&StorageRequest, &Ask<'_>),
+        time: Duration,
+    ) -> Result<()> {
+        let capabilities = self.capabilities(request, ask, Instant::now() + time).await;
+        let request = StorageRequest::Present(capabilities.map_err(|error| error.context((ask.what)()))?);
         let time = time.min(ATTEMPT);
         let present = async |member: Option<&Member>| {
             if let Some(&member) = member {

@@ -85,7 +85,7 @@ impl Chunks {
                             }
                             Err(error) if error.code == ErrorCode::NoCapability && shown < SHOWN_MAX => {
                                 shown += 1;
-                                self.show_capability(&order, ask, remaining).await?;
+                                self.show_capability(&order, (&request, ask), remaining).await?;
                                 continue;
                             }
                             Err(error) => {

@@ -76,13 +76,14 @@ impl Client {
         let own = Introduction {
             label: options.label.clone(),
             token: options.token.clone(),
+            user: UserId::of(options.credentials.name()),
         };
         let service = network.group(Role::Keys, options.config.key_addresses());
         let keys = Keys::new(cluster, options.keyring, service);
         let session = Session::open(Arc::clone(&leader), Arc::clone(&routing), own, keys, deadline).await?;
         routing.fetch(&leader, 0, deadline).await?;
         // So that it goes on without key servers. A user may have no right to the default volume.
-        if UserId::of(options.credentials.name()).is_none()
+        if !session.is_of_user()
             && let Err(error) = session
                 .prepare_keys(InodeId::ROOT, deadline.min(Instant::now() + KEYS_WAIT))
                 .await

@@ -9,7 +9,7 @@ use dfs_common::wire::lease::{LeaseRun, WriteRecall};
 use dfs_common::wire::namespace::{
     Attributes, Caller, NamespaceChange, NamespaceOp, SetAttributes, SetTime, WriteCommit,
 };
-use dfs_common::{CutEpoch, Error, ErrorCode, Hold, InodeId, Result, Timestamp};
+use dfs_common::{CutEpoch, Error, ErrorCode, Hold, InodeId, Result, SessionId, Timestamp, VolumeId};
 use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_file::pending::{CommitReason, GrowingFile, Lengths};
 use dfs_file::state::{FileCore, cut_of};
@@ -192,6 +192,15 @@ impl Mount {
         }
     }
 
+    async fn end_growth_of(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
+        // The commit that has the turn may be about to begin a growth.
+        let _turn = self.turn(file, "commit", deadline).await?;
+        if file.inner.lock().growing.is_some() {
+            self.commit_in_turn(file, CommitReason::Last, None, deadline).await?;
+        }
+        Ok(())
+    }
+
     async fn stop_growing(&self, file: &FileState, deadline: Instant) -> Result<()> {
         if file.inner.lock().growing.is_none() {
             return Ok(());
@@ -214,7 +223,9 @@ impl Mount {
         set: Option<(Caller, SetAttributes)>,
         deadline: Instant,
     ) -> Result<Option<Attributes>> {
-        let holds = self.session.may_grow(file.inode);
+        // A length that the group finds later would pass no check of permissions or quotas.
+        let may_grow = file.volume == VolumeId::DEFAULT && !self.session.is_of_user();
+        let holds = self.session.may_grow(file.inode).filter(|_| may_grow);
         let sent = Sent::begin(&mut file.inner.lock(), reason, holds);
         let sets_mtime = set.as_ref().is_some_and(|(_, set)| set.mtime.is_some());
         let Some((caller, op)) = sent.op(file.inode, set) else {
@@ -329,24 +340,27 @@ impl Mount {
 }
 
 impl Buffers for Mount {
-    async fn report_all(self: &Arc<Self>, deadline: Instant) {
+    async fn end_growth(self: &Arc<Self>, files: &[InodeId], deadline: Instant) -> bool {
         // All at once, so that they share a round of consensus.
         let mut commits = JoinSet::new();
-        for file in self.busy_files() {
-            if file.inner.lock().growing.is_none() {
-                continue;
-            }
+        for file in files.iter().filter_map(|&inode| self.open_file(inode)) {
             let mount = Arc::clone(self);
             commits.spawn(async move {
-                if let Err(error) = mount.commit(&file, CommitReason::Last, None, deadline).await {
-                    tracing::debug!(
-                        inode = file.inode.0,
-                        "the group has to find its length in the chunks: {error}"
-                    );
-                }
+                let ended = mount.end_growth_of(&file, deadline).await;
+                let inode = file.inode.0;
+                ended
+                    .inspect_err(|error| {
+                        tracing::debug!(inode, "the group has to find its length in the chunks: {error}");
+                    })
+                    .is_ok()
             });
         }
-        while commits.join_next().await.is_some() {}
+        commits.join_all().await.into_iter().all(|has_ended| has_ended)
+    }
+
+    fn give_up_locks(self: &Arc<Self>, session: SessionId, inode: InodeId) {
+        let mount = Arc::clone(self);
+        tokio::spawn(async move { mount.return_locks(session, inode).await });
     }
 
     fn written(&self) -> Vec<InodeId> {

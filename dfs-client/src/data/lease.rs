@@ -126,9 +126,7 @@ impl Mount {
         })
         .await?;
         if !self.may_buffer(file) {
-            let Some(grant) = self.regain(file, granted, deadline).await? else {
-                return Ok(Cover::Waived);
-            };
+            let grant = self.regain(file, granted, deadline).await?;
             // Lost writes that are still in flight count towards the file's length, so wait for
             // them.
             let lost = file.inner.lock().lease.overtaken.map_or(0, |overtaken| overtaken.write);
@@ -216,14 +214,14 @@ impl Mount {
     }
 
     /// Gets the write lease and the present attributes. If this mount still has unsent or
-    /// unreported writes that an earlier lease covered, finds out what became of them. `None` if
-    /// the group grants no leases. The caller must have the lease turn.
+    /// unreported writes that an earlier lease covered, finds out what became of them. The caller
+    /// must have the lease turn.
     async fn regain(
         self: &Arc<Self>,
         file: &Arc<FileState>,
         granted: Instant,
         deadline: Instant,
-    ) -> Result<Option<WriteGrant>> {
+    ) -> Result<WriteGrant> {
         loop {
             // Leases belong to the mount's present session, which must not get them for an earlier
             // one.
@@ -232,9 +230,7 @@ impl Mount {
                 let inner = file.inner.lock();
                 inner.lease.alone.is_none() || (inner.dirty.is_empty() && inner.kept.uncommitted_end() == 0)
             };
-            let Some(grant) = self.session.lease_to_write(&[file.inode], granted).await? else {
-                return Ok(None);
-            };
+            let grant = self.session.lease_to_write(&[file.inode], granted).await?;
             self.check_session(file)?;
             let is_unfenced = {
                 let mut inner = file.inner.lock();
@@ -263,7 +259,7 @@ impl Mount {
                 file.inner.lock().lease.is_unfenced = false;
             }
             self.session.note_checked(file.inode, grant.number);
-            return Ok(Some(grant));
+            return Ok(grant);
         }
     }
 
@@ -401,13 +397,12 @@ impl Mount {
                 continue;
             }
             match self.session.lease_to_write(&inodes, Instant::now() + LEASE_HELD).await {
-                Ok(Some(grant)) => {
+                Ok(grant) => {
                     for file in files.iter().filter(|file| inodes.contains(&file.inode)) {
                         file.inner.lock().readers.granted(file_use(&grant, file.inode));
                     }
                     self.session.replace_hold(&inodes, grant.number);
                 }
-                Ok(None) => {}
                 Err(error) => tracing::info!("other mounts may not see the last writes for a moment: {error}"),
             }
         }

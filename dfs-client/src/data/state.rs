@@ -25,7 +25,7 @@ pub(crate) enum Cover<'a> {
     Unchecked,
     /// The lease was granted just now, and is not returned before this is dropped.
     Granted { _turn: MutexGuard<'a, ()> },
-    /// The metadata group grants no leases now.
+    /// The lease was not granted in time.
     Waived,
 }
 

@@ -186,6 +186,7 @@ impl Mount {
         if !self.knows_end(file) {
             return Ok(None);
         }
+        let _drawn = self.draw(file, (Some(length), 0), deadline).await?;
         let op = NamespaceOp::SetLength {
             inode: file.inode,
             length_bytes: length,

@@ -12,7 +12,6 @@ use tokio::time::Instant;
 use super::reason::Reason;
 use super::waiting::{LockWait, Waiting};
 use super::waits::Waits;
-use crate::data::state::FileState;
 
 /// Who decides about the locks of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,13 +183,13 @@ impl Locks {
         self.files.lock().contains_key(&inode)
     }
 
-    pub(super) fn of(&self, file: &FileState) -> Arc<FileLocks> {
+    pub(super) fn of(&self, session: SessionId, inode: InodeId) -> Arc<FileLocks> {
         let mut files = self.files.lock();
-        if let Some(known) = files.get(&file.inode).filter(|known| known.session == file.session) {
+        if let Some(known) = files.get(&inode).filter(|known| known.session == session) {
             return Arc::clone(known);
         }
         let fresh = Arc::new(FileLocks {
-            session: file.session,
+            session,
             known: Mutex::new(Known {
                 decider: Decider::Group,
                 table: LockTable::default(),
@@ -202,7 +201,7 @@ impl Locks {
             is_returning: AtomicBool::new(false),
             released: watch::Sender::new(0),
         });
-        files.insert(file.inode, Arc::clone(&fresh));
+        files.insert(inode, Arc::clone(&fresh));
         fresh
     }
 

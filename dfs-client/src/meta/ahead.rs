@@ -4,8 +4,7 @@
 //! One lock makes computing a change and queueing it a single step, so the queue has the order in
 //! which callers saw the changes. One task sends the queue, one batch at a time. Changes that
 //! arrive during a round trip go with the next batch, so no change waits for more than two. Another
-//! task keeps the right to hold inodes (`holding`): it renews the lease by asking whether another
-//! session wants a held inode, and gives up all of them if one does.
+//! task begins and ends the epochs of holds (`holding`), and `returning` answers recalls.
 //!
 //! A change that was answered here is not durable until `wait_reported` returns, and fsync waits
 //! for that. If the mount dies earlier, the last milliseconds of creations and attributes are lost
@@ -15,19 +14,21 @@
 mod changing;
 mod last_changes;
 mod overtaking;
+mod recalls;
 mod reporting;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use dfs_common::wire::hold::HeldDirectory;
-use dfs_common::wire::meta::{HOLD_LEASE_MS, Premise, Reservation};
+use dfs_common::wire::hold::{HeldDirectory, ListGrant};
+use dfs_common::wire::lease::LEASE_MS;
+use dfs_common::wire::meta::{Premise, Reservation};
 use dfs_common::wire::namespace::{
     Attributes, Caller, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
-use dfs_common::{Error, Hold, HoldEpoch, InodeId, Result, SessionId, ValidName};
+use dfs_common::{Error, Hold, HoldEpoch, InodeId, Place, Result, SessionId, ValidName};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -38,6 +39,7 @@ use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
 
 use last_changes::LastChanges;
+pub(super) use recalls::End;
 
 /// Changes that may wait to be reported. Callers with further changes wait for room.
 const MAX_QUEUED: usize = 512;
@@ -99,14 +101,30 @@ pub(super) struct Inner {
     last_changes: LastChanges,
     /// Number of changes made here so far to inodes that this mount did not create.
     changes_of_existing: u64,
-    /// The hold is being given up, or inode numbers have been requested: changes of held inodes
-    /// wait.
-    pub(super) paused: bool,
+    /// Inode numbers have been requested: changes of held inodes wait.
+    paused: bool,
+    /// The epoch is being given up: the table is not used, and changes are sent.
+    ending: Option<End>,
+    /// Recalled inodes, until the group has them back. Writes to them need a write lease.
+    returning: BTreeSet<InodeId>,
+    /// Recalls since the last change that was made here.
+    idle_recalls: u32,
     /// The hold is about to be given up: from now on every growth of a file must be reported.
     pub(super) yielding: bool,
     refusals: Refusals,
     /// Number of changes whose outcome at the group was not the one that this mount had shown.
     untrue: u64,
+}
+
+impl Inner {
+    pub(super) fn is_returning(&self, inode: InodeId) -> bool {
+        self.returning.contains(&inode)
+    }
+
+    /// Whether the table must not be used at present.
+    pub(super) const fn is_stopped(&self) -> bool {
+        self.paused || self.ending.is_some()
+    }
 }
 
 /// The queue of local changes; see the module.
@@ -122,8 +140,10 @@ pub(super) struct Ahead {
     /// Ticks when changes that wait for the end of a pause, for the lease or for a hold can be
     /// tried again.
     pub(super) resumed: watch::Sender<u64>,
-    /// Wakes the task in `holding`: inode numbers are running low, or too much is held.
+    /// Wakes the task in `holding`: inode numbers are running low, or the epoch must end.
     pub(super) attention: Notify,
+    /// Allows one request for an allowance of inodes at a time.
+    asking_for_inodes: tokio::sync::Mutex<()>,
     /// When the last answered request for the lease was sent, in milliseconds of the session's
     /// clock; 0 if there was none.
     contact_ms: AtomicU64,
@@ -138,7 +158,7 @@ pub(super) struct Sending<'a> {
 }
 
 impl Sending<'_> {
-    pub(super) fn answered(mut self, op: &NamespaceOp, change: &NamespaceChange) {
+    pub(super) fn answered(mut self, op: &NamespaceOp, change: &NamespaceChange, list: ListGrant) {
         self.done = true;
         let created = match (op, change) {
             (
@@ -148,7 +168,7 @@ impl Sending<'_> {
                 NamespaceChange::Entry {
                     attributes, held: true, ..
                 },
-            ) => Some((*parent, name, attributes)),
+            ) => Some(((*parent, name), attributes, list)),
             _ => None,
         };
         self.finish(created);
@@ -161,7 +181,7 @@ impl Sending<'_> {
         inner.held.hold_existing((self.epoch, self.ticket), missing, found)
     }
 
-    fn finish(&self, created: Option<(InodeId, &ValidName, &Attributes)>) {
+    fn finish(&self, created: Option<(Place<'_>, &Attributes, ListGrant)>) {
         self.ahead
             .inner
             .lock()
@@ -231,6 +251,7 @@ impl Ahead {
             reported: watch::Sender::new(0),
             resumed: watch::Sender::new(0),
             attention: Notify::new(),
+            asking_for_inodes: tokio::sync::Mutex::default(),
             contact_ms: AtomicU64::new(0),
         }
     }
@@ -267,7 +288,7 @@ impl Ahead {
             return None;
         }
         let inner = self.inner.lock();
-        (!inner.paused).then_some(inner)
+        (!inner.is_stopped()).then_some(inner)
     }
 
     /// Answers a read locally, if that is possible.
@@ -298,7 +319,7 @@ impl Ahead {
     /// Whether the answers to all these questions depend on nothing that is still to be reported.
     pub(super) fn are_unknown(&self, reads: &[NamespaceRead]) -> bool {
         let inner = self.inner.lock();
-        !inner.paused && reads.iter().all(|read| inner.held.is_unknown(read))
+        !inner.is_stopped() && reads.iter().all(|read| inner.held.is_unknown(read))
     }
 
     /// The moment before questions are sent.
@@ -343,14 +364,14 @@ impl Ahead {
 
     /// Whether changes of held inodes wait at the moment.
     pub(super) fn is_paused(&self) -> bool {
-        self.inner.lock().paused
+        self.inner.lock().is_stopped()
     }
 
     /// When the lease on the held inodes expires.
     pub(super) fn until_ms(&self) -> u64 {
         match self.contact_ms.load(Ordering::Acquire) {
             0 => 0,
-            contact_ms => contact_ms + HOLD_LEASE_MS,
+            contact_ms => contact_ms + LEASE_MS,
         }
     }
 
@@ -382,7 +403,7 @@ impl Ahead {
     /// Begins a request whose answer may grant holds.
     pub(super) fn sending_any(&self) -> Option<Sending<'_>> {
         let mut inner = self.inner.lock();
-        let epoch = inner.held.epoch().filter(|_| !inner.paused)?;
+        let epoch = inner.held.epoch().filter(|_| !inner.is_stopped())?;
         let ticket = inner.held.sending();
         Some(Sending {
             ahead: self,
@@ -452,7 +473,9 @@ impl Ahead {
 
     /// See [`Held::end_epoch`].
     pub(super) fn end_epoch(&self) {
-        self.inner.lock().held.end_epoch();
+        let mut inner = self.inner.lock();
+        inner.held.end_epoch();
+        inner.ending = None;
     }
 
     /// Must be called after the last close of a file.
@@ -474,11 +497,6 @@ impl Ahead {
     /// Stops using holds on existing inodes.
     pub(super) fn drop_existing(&self) {
         self.inner.lock().held.drop_existing();
-    }
-
-    /// See [`Requests::hold_less`].
-    pub(super) fn hold_less(&self) {
-        self.inner.lock().requests.hold_less();
     }
 
     /// The epoch, whether too much is held in it, and how many inode numbers are left.

@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use dfs_common::InodeId;
 use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{LeaseRun, WriteRecall};
+use dfs_common::{InodeId, SessionId};
 use tokio::time::Instant;
 
 /// The files that this mount has open, with the writes that it has buffered.
 pub(crate) trait Buffers: Send + Sync + 'static {
-    /// Reports the length of each file that grew without a report to the group.
-    fn report_all(self: &Arc<Self>, deadline: Instant) -> impl Future<Output = ()> + Send;
+    /// Reports the length of each of these files that grew without a report to the group. Returns
+    /// whether none of them is growing any more.
+    fn end_growth(self: &Arc<Self>, files: &[InodeId], deadline: Instant) -> impl Future<Output = bool> + Send;
+
+    /// Returns the delegation of a file's locks. Does not wait.
+    fn give_up_locks(self: &Arc<Self>, session: SessionId, inode: InodeId);
 
     /// Files with writes that are not on the chains or not reported yet.
     fn written(&self) -> Vec<InodeId>;

@@ -9,22 +9,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
-use dfs_common::wire::lease::RecallQuestion;
+use dfs_common::wire::lease::{RecallQuestion, Recalls};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, Result, ValidName};
+use dfs_common::{ErrorCode, InodeId, Result, SessionId, ValidName};
 use dfs_lease::{Asked, Changed, NamespaceCache, Outdated, RunHeard};
 use parking_lot::RwLockReadGuard;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::ahead::Own;
+use super::ahead::{End, Own};
 use super::buffers::Buffers;
 use super::held::Target;
 
 use super::reason::unexpected;
 use super::session::Session;
-use super::writing::LeasesKnown;
 use crate::kernel::KernelCache;
 
 /// How long one request for recalls waits at the leader. Well below the lease that its answer
@@ -37,8 +36,8 @@ const RECALL_DEADLINE: Duration = Duration::from_millis(600);
 /// Pause after a request that was not answered.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Pause after an answer from a leader whose version has no caching leases yet.
-const UNKNOWN_PAUSE: Duration = Duration::from_secs(5);
+/// How long the next request waits for the reports of changes, after all holds were recalled.
+const REPORT_PATIENCE: Duration = Duration::from_millis(300);
 
 /// How long the kernel may keep an answer. After that it asks this process again, which usually
 /// needs no request to the leader.
@@ -103,6 +102,9 @@ impl Showing<'_> {
 
     fn may(&mut self, shown: (InodeId, Option<InodeId>), is_current: impl FnOnce(&NamespaceCache) -> bool) -> Duration {
         let (leases, ahead) = (&self.session.leases, &self.session.ahead);
+        if ahead.is_returning(shown.0) || shown.1.is_some_and(|parent| ahead.is_returning(parent)) {
+            return Duration::ZERO;
+        }
         let mut until_ms = leases.until_ms();
         if ahead.is_held(shown.0) || shown.1.is_some_and(|parent| ahead.is_held(parent)) {
             until_ms = until_ms.min(ahead.until_ms());
@@ -294,17 +296,16 @@ impl Session {
     pub(crate) async fn keep_leases<B: Buffers>(self: Arc<Self>, buffers: Arc<B>, stop: CancellationToken) {
         let work = async {
             loop {
-                if let Err(pause) = self.ask_for_recalls(&buffers).await {
-                    tokio::time::sleep(pause).await;
+                if let Err(error) = self.ask_for_recalls(&buffers).await {
+                    tracing::debug!(%error, "the leases of this mount are not renewed");
+                    tokio::time::sleep(PAUSE).await;
                 }
             }
         };
         stop.run_until_cancelled(work).await;
     }
 
-    /// # Errors
-    /// How long to wait before the next request.
-    async fn ask_for_recalls<B: Buffers>(&self, buffers: &Arc<B>) -> std::result::Result<(), Duration> {
+    async fn ask_for_recalls<B: Buffers>(self: &Arc<Self>, buffers: &Arc<B>) -> Result<()> {
         let sent_ms = self.now_ms();
         let session = self.id();
         let (run, done) = self.leases.inner.lock().cache.position();
@@ -314,6 +315,7 @@ impl Session {
         } else {
             self.leader.wait_within(RECALL_WAIT)
         };
+        let holds = self.ahead.renewable();
         let request = MetaRequest::Recalls(RecallQuestion {
             session,
             run,
@@ -321,66 +323,74 @@ impl Session {
             wait_ms: wait.as_millis() as u32,
             writing: joins.unwrap_or_default(),
             last_grant: self.leases.inner.lock().writes.last_grant(),
+            holds,
         });
         let what = || "renewal of the leases on cached attributes".to_owned();
         let deadline = Instant::now() + RECALL_WAIT + RECALL_DEADLINE;
-        let answer = self.leader.ask(&request, deadline, RECALL_WAIT, &what).await;
-        match answer {
-            Ok(MetaResponse::Recalls(recalls)) => {
-                let heard = {
-                    let mut inner = self.leases.inner.lock();
-                    if self.id() != session {
-                        return Ok(());
-                    }
-                    inner.recall(&recalls)
-                };
-                if heard == RunHeard::Former {
-                    // A replaced leader stops answering before the leases expire. If they have
-                    // expired, all servers were restored from an earlier state, so the mount begins
-                    // anew.
-                    if self.now_ms() >= self.leases.until_ms() {
-                        self.leases.clear();
-                    }
-                    return Err(PAUSE);
-                }
-                self.leases.is_alone.store(recalls.alone, Ordering::Release);
-                let is_same_run = heard == RunHeard::Same;
-                if is_same_run {
-                    let since_ms = if planted::is(Bug::RenewedByAnswer) {
-                        self.now_ms()
-                    } else {
-                        sent_ms
-                    };
-                    self.leases.contact_ms.fetch_max(since_ms.max(1), Ordering::AcqRel);
-                    self.leases.began(LeasesKnown::Yes);
-                }
-                for &recall in &recalls.write_leases {
-                    buffers.write_back(recalls.run, recall);
-                }
-                for &callback in &recalls.callbacks {
-                    buffers.carry_out(recalls.run, callback);
-                }
-                if is_same_run {
-                    tokio::join!(
-                        self.forgotten_by_kernel(&recalls.inodes),
-                        self.report_opens(&recalls.inodes)
-                    );
-                } else {
-                    buffers.leases_ended();
-                    tokio::join!(self.all_forgotten_by_kernel(), self.report_all_opens());
-                }
-                Ok(())
+        let MetaResponse::Recalls(recalls) = self.leader.ask(&request, deadline, RECALL_WAIT, &what).await? else {
+            return Err(unexpected("a request for recalls"));
+        };
+        let heard = {
+            let mut inner = self.leases.inner.lock();
+            if self.id() != session {
+                return Ok(());
             }
-            Err(error) if error.code == ErrorCode::BadMessage => {
+            inner.recall(&recalls)
+        };
+        if heard == RunHeard::Former {
+            // A replaced leader stops answering before the leases expire. If they have expired, all
+            // servers were restored from an earlier state, so the mount begins anew.
+            if self.now_ms() >= self.leases.until_ms() {
                 self.leases.clear();
-                self.leases.began(LeasesKnown::No);
-                Err(UNKNOWN_PAUSE)
             }
-            other => {
-                let error = other.err().unwrap_or_else(|| unexpected("a request for recalls"));
-                tracing::debug!(%error, "leases on cached attributes are not renewed");
-                Err(PAUSE)
+            return Err(ErrorCode::NotLeader.into());
+        }
+        self.leases.is_alone.store(recalls.alone, Ordering::Release);
+        let since_ms = if planted::is(Bug::RenewedByAnswer) {
+            self.now_ms()
+        } else {
+            sent_ms
+        };
+        if heard == RunHeard::Same {
+            self.leases.contact_ms.fetch_max(since_ms.max(1), Ordering::AcqRel);
+            self.leases.began();
+        }
+        match holds {
+            Some(_) if recalls.renews_holds => self.ahead.renew(since_ms),
+            Some(epoch) => self.ahead.stop(epoch, End::Recalled),
+            None => {}
+        }
+        self.begin_returns(buffers, session, &recalls);
+        // The next request tells the leader that these changes have arrived.
+        let reported = async {
+            if holds.is_some() && !recalls.renews_holds {
+                let _ = self.ahead.wait_reported(Instant::now() + REPORT_PATIENCE).await;
             }
+        };
+        if heard == RunHeard::Same {
+            tokio::join!(
+                self.forgotten_by_kernel(&recalls.inodes),
+                self.report_opens(&recalls.inodes),
+                reported
+            );
+        } else {
+            buffers.leases_ended();
+            tokio::join!(self.all_forgotten_by_kernel(), self.report_all_opens(), reported);
+        }
+        Ok(())
+    }
+
+    /// Starts a task for each recall that needs more than a dropped cache.
+    fn begin_returns<B: Buffers>(self: &Arc<Self>, buffers: &Arc<B>, session: SessionId, recalls: &Recalls) {
+        for &recall in &recalls.write_leases {
+            buffers.write_back(recalls.run, recall);
+        }
+        self.return_holds(buffers, &recalls.holds);
+        for &inode in &recalls.locks {
+            buffers.give_up_locks(session, inode);
+        }
+        for &callback in &recalls.callbacks {
+            buffers.carry_out(recalls.run, callback);
         }
     }
 }

@@ -23,6 +23,7 @@ impl Session {
         let request = MetaRequest::CallBack(CallbackRequest { session, inode, kind });
         let what = || format!("callback to the other mounts that use inode {inode}");
         let deadline = Instant::now() + CALL_TIME;
+        self.make_known(&[inode], deadline).await?;
         match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
             MetaResponse::CalledBack(file_use) => Ok(file_use),
             _ => Err(unexpected("a callback")),

@@ -24,6 +24,7 @@ pub(super) fn describe(op: &NamespaceOp) -> String {
         NamespaceOp::CreateUnnamed { parent, .. } => format!("create of a file without a name in inode {parent}"),
         NamespaceOp::Lock { inode, .. } => format!("lock of inode {inode}"),
         NamespaceOp::Unlock { inode, .. } => format!("unlock of inode {inode}"),
+        NamespaceOp::ReturnHolds { inodes, .. } => format!("return of {} held inodes", inodes.len()),
         NamespaceOp::ReturnLocks { inode, .. } => format!("return of the locks of inode {inode}"),
         NamespaceOp::Restore { id, name, .. } => format!("restoration of inode {} as {name:?}", id.inode),
         NamespaceOp::SetAccess { inode, .. } => format!("change of the access list of inode {inode}"),

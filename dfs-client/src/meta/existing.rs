@@ -44,7 +44,7 @@ impl Ahead {
     fn arrive(&self, op: &NamespaceOp) -> Option<Arriving<'_>> {
         let mut inner = self.inner.lock();
         let missing = inner.held.missing(op)?;
-        let may_hold = inner.held.epoch().is_some() && !inner.paused && !inner.yielding;
+        let may_hold = inner.held.epoch().is_some() && !inner.is_stopped() && !inner.yielding;
         if !inner.requests.is_due(missing.directory) || !may_hold {
             return None;
         }
@@ -87,7 +87,7 @@ impl Session {
             self.is_reported(missing.directory, until).await && self.ahead.is_quiet(missing.directory, until).await;
         let (is_missing, may_ask) = {
             let inner = self.ahead.inner.lock();
-            (inner.held.missing(op).as_ref() == Some(missing), !inner.paused)
+            (inner.held.missing(op).as_ref() == Some(missing), !inner.is_stopped())
         };
         if is_quiet && !is_missing {
             // It came back with the answer to another change.

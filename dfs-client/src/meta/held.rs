@@ -23,16 +23,22 @@ mod listing;
 mod name_filter;
 mod names;
 mod overlaps;
+mod permissions;
 mod places;
 mod premise;
+mod returning;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dfs_common::actor::Actor;
+use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::meta::{Reservation, Shown};
 use dfs_common::wire::namespace::{
     Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
-use dfs_common::{ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, Place, SessionId, Timestamp, ValidName};
+use dfs_common::{
+    ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, Owner, Place, SessionId, Timestamp, ValidName, VolumeId,
+};
 
 use super::opens::OpenSet;
 use crate::options::IfExists;
@@ -109,6 +115,8 @@ pub(crate) enum Outcome {
     Refused(ErrorCode),
     /// No inode numbers are left. New ones must be requested first.
     NoNumbers,
+    /// It needs an allowance of inodes in the volume of this directory.
+    NoAllowance(InodeId, VolumeId, Owner),
     /// It is not about held inodes, or of a kind that is not computed here.
     NotHere,
 }
@@ -160,6 +168,12 @@ pub(crate) struct Held {
     /// The newest first. They outlast an epoch that ends in order.
     filters: Vec<NameFilter>,
     places: Places,
+    /// In whose name the mount acts. `None`: it is a host's, whose kernel checks permissions.
+    actor: Option<Actor>,
+    /// For the held inodes that an access list governs.
+    lists: BTreeMap<InodeId, ListGrant>,
+    /// How many inodes may still be created in this epoch.
+    allowances: BTreeMap<(VolumeId, Owner), u64>,
 }
 
 impl Held {
@@ -186,6 +200,8 @@ impl Held {
         self.parents.clear();
         self.targets.clear();
         self.filters.clear();
+        self.lists.clear();
+        self.allowances.clear();
     }
 
     pub(crate) const fn epoch(&self) -> Option<HoldEpoch> {
@@ -242,19 +258,21 @@ impl Held {
     pub(crate) fn answered(
         &mut self,
         (epoch, ticket): (HoldEpoch, Ticket),
-        created: Option<(InodeId, &ValidName, &Attributes)>,
+        created: Option<(Place<'_>, &Attributes, ListGrant)>,
     ) {
-        if let Some((parent, name, attributes)) = created
+        if let Some(((parent, name), attributes, list)) = created
             && self.epoch == Some(epoch)
-            && !self.overlaps.is_touched(ticket, &Scope::Inode(attributes.inode))
+            && permissions::is_usable(attributes)
+            && self.is_untouched(ticket, &Scope::Inode(attributes.inode))
             && !self.overlaps.is_touched(ticket, &Scope::Name(parent, name.clone()))
         {
-            self.add(parent, name, attributes.clone());
+            self.add((parent, name), attributes.clone(), list);
         }
         self.overlaps.end();
     }
 
-    fn add(&mut self, parent: InodeId, name: &ValidName, attributes: Attributes) {
+    fn add(&mut self, (parent, name): Place<'_>, attributes: Attributes, list: ListGrant) {
+        self.set_list(attributes.inode, list);
         self.insert_name((parent, name), attributes.inode);
         if attributes.kind == FileKind::Directory {
             self.parents.insert(attributes.inode, parent);
@@ -305,7 +323,8 @@ impl Held {
             | NamespaceOp::Symlink { .. }
             | NamespaceOp::Lock { .. }
             | NamespaceOp::Unlock { .. }
-            | NamespaceOp::ReturnLocks { .. } => {}
+            | NamespaceOp::ReturnLocks { .. }
+            | NamespaceOp::ReturnHolds { .. } => {}
         }
         self.away.extend(&departed.inodes);
         departed
@@ -376,7 +395,7 @@ impl Held {
                 }
                 self.lacks(*parent, name).then(|| Err(ErrorCode::NotFound.into()))
             }
-            NamespaceRead::GetXattr { inode, .. } if self.inodes.contains_key(inode) => {
+            NamespaceRead::GetXattr { inode, .. } if self.inodes.get(inode)?.rights.is_none_or(|may| may.read) => {
                 Some(Err(ErrorCode::NoAttribute.into()))
             }
             NamespaceRead::ListXattr { inode } if self.inodes.contains_key(inode) => {
@@ -427,6 +446,9 @@ impl Held {
         if self.epoch.is_none() {
             return Outcome::NotHere;
         }
+        let Some(caller) = self.permitted(caller, op) else {
+            return Outcome::NotHere;
+        };
         match self.keeping_filters(op, |held| held.make(setting, caller, op)) {
             Ok(foreseen) => {
                 if let Some((_, (directory, _))) = self.places.edited(op) {
@@ -536,6 +558,7 @@ impl Held {
         self.away.remove(&inode);
         self.parents.remove(&inode);
         self.targets.remove(&inode);
+        self.lists.remove(&inode);
         self.drop_names(inode);
     }
 

@@ -4,8 +4,9 @@
 mod filters;
 mod names;
 mod overlaps;
+mod users;
 
-use dfs_common::wire::hold::HeldDirectory;
+use dfs_common::wire::hold::{HeldDirectory, InodeRequest};
 use dfs_common::wire::meta::{ChangeRequest, Reservation, Shown};
 use dfs_common::wire::namespace::{
     Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, NewKey, RenameMode,
@@ -13,7 +14,7 @@ use dfs_common::wire::namespace::{
 };
 use dfs_common::{
     ClusterId, CutEpoch, CutKind, Error, Incarnation, InodeId, SequenceNumber, SessionId, StorageId, StoreId,
-    Timestamp, ValidName,
+    Timestamp, ValidName, VolumeId,
 };
 use dfs_namespace::command::{ClusterEvent, Command, CommandKind, Outcome as Done};
 use dfs_namespace::state::State;
@@ -53,6 +54,9 @@ struct World {
     inodes: Vec<InodeId>,
     directories: Vec<InodeId>,
     local: usize,
+    /// Where the mount works.
+    top: InodeId,
+    volume: VolumeId,
 }
 
 impl World {
@@ -70,6 +74,8 @@ impl World {
             inodes: vec![TOP],
             directories: vec![TOP],
             local: 0,
+            top: TOP,
+            volume: VolumeId::DEFAULT,
         };
         let up = |node: u32| ClusterEvent::NodeUp {
             node: StorageId(node),
@@ -103,7 +109,10 @@ impl World {
     fn begin(&mut self, count: u64) {
         let (session, known) = (self.mount, self.held.known_end());
         match self.submit(CommandKind::Reserve { session, known, count }) {
-            Done::Reserved(Ok(reservation)) => self.held.begin(reservation),
+            Done::Reserved(Ok(reservation)) => {
+                self.held.begin(reservation);
+                self.held.act_as(self.state.actor(session).unwrap());
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -127,7 +136,7 @@ impl World {
         let queue = std::mem::take(&mut self.queue);
         for (caller, op, foreseen) in queue {
             let request = self.request(self.mount, caller, op.clone(), Some(foreseen.shown));
-            match self.submit(CommandKind::Changes(vec![request])) {
+            match self.submit(CommandKind::HeldChanges(vec![request.into()])) {
                 Done::Changes(answers) if matches!(&answers[..], [Err(error)] if foreseen.is_moot(error)) => {
                     let is_open = foreseen.subject.map(|inode| self.opens.is_open(inode));
                     assert_eq!(is_open, Some(false), "{op:?}");
@@ -143,6 +152,11 @@ impl World {
             self.flush();
             self.begin(50);
         }
+        let mut op = op.clone();
+        if let Some((_, key)) = op.new_key() {
+            key.volume = self.volume;
+        }
+        let op = &op;
         // The mount's clock differs from the group's.
         let setting = Setting {
             session: self.mount,
@@ -151,6 +165,9 @@ impl World {
             opens: &self.opens,
         };
         match self.held.change(setting, caller, op) {
+            Outcome::NoAllowance(directory, volume, owner) if self.allow(directory, (volume, owner)) => {
+                self.change(caller, op)
+            }
             Outcome::Foreseen(foreseen) => {
                 let change = foreseen.change.clone();
                 self.queue.push((caller, op.clone(), *foreseen));
@@ -161,14 +178,14 @@ impl World {
                 // The group must refuse it too.
                 self.flush();
                 let request = self.request(self.mount, caller, op.clone(), None);
-                match self.submit(CommandKind::Change(request)) {
+                match self.submit(CommandKind::CheckedChange(request)) {
                     Done::Change(Err(error)) => assert_eq!(error.code, code, "{op:?}"),
                     other => panic!("{other:?} to {op:?}"),
                 }
                 Err(code.into())
             }
             Outcome::NoNumbers => panic!("numbers were asked for"),
-            Outcome::NotHere => {
+            Outcome::NotHere | Outcome::NoAllowance(..) => {
                 let left = self.held.leave(op, &[]);
                 self.flush();
                 let epoch = self.held.epoch();
@@ -200,13 +217,43 @@ impl World {
                             Ok(NamespaceChange::Entry {
                                 attributes, held: true, ..
                             }),
-                        ) => Some((*parent, name, attributes)),
+                        ) => Some((
+                            (*parent, name),
+                            attributes,
+                            self.state.list_grant(self.mount, attributes.inode),
+                        )),
                         _ => None,
                     };
                     self.held.answered((epoch, ticket), created);
                 }
+                if matches!(&answer, Ok(NamespaceChange::Entry { attributes, .. }) if attributes.kind == FileKind::Directory && attributes.rights.is_some_and(|may| !may.execute))
+                {
+                    self.release();
+                }
                 answer
             }
+        }
+    }
+
+    /// Returns whether the mount may create inodes now.
+    fn allow(&mut self, directory: InodeId, (volume, owner): (VolumeId, dfs_common::Owner)) -> bool {
+        self.flush();
+        let (session, epoch) = (self.mount, self.held.epoch().unwrap());
+        let hold = dfs_common::Hold { session, epoch };
+        let Done::Allowed(Ok(inodes)) = self.submit(CommandKind::AllowInodes(InodeRequest { hold, directory, owner }))
+        else {
+            panic!("no answer to a request for inodes");
+        };
+        self.held.allow((volume, owner), inodes);
+        inodes > 0
+    }
+
+    fn release(&mut self) {
+        self.flush();
+        if let Some(epoch) = self.held.epoch() {
+            self.held.clear();
+            let session = self.mount;
+            self.submit(CommandKind::Release(dfs_common::Hold { session, epoch }));
         }
     }
 
@@ -245,7 +292,7 @@ impl World {
             self.step(
                 ROOT,
                 &NamespaceOp::Mkdir {
-                    parent: TOP,
+                    parent: self.top,
                     name,
                     mode,
                 },
@@ -260,7 +307,7 @@ impl World {
         let newest: Vec<_> = all.iter().rev().filter(fit).take(6).collect();
         newest
             .get(usize::from(picked) % newest.len().max(1))
-            .map_or(TOP, |inode| **inode)
+            .map_or(self.top, |inode| **inode)
     }
 
     /// The next name in the directory that exists, if the mount knows one.
@@ -341,6 +388,7 @@ impl World {
                 names: if is_complete { names } else { files },
                 is_complete,
                 files: held,
+                list: self.state.list_grant(session, directory),
             }
         });
         match found {
@@ -434,12 +482,20 @@ impl World {
     /// Removes an obstacle as the leader does.
     fn clear(&mut self, obstacle: Obstacle) {
         match obstacle {
-            Obstacle::Held(hold) => {
+            Obstacle::Held { inode, hold } => {
                 assert_eq!(hold.session, self.mount);
                 self.flush();
-                self.held.clear();
-                self.submit(CommandKind::Release(hold));
+                let departed = self.held.give_back(&[inode].into());
+                let (epoch, inodes) = (hold.epoch, vec![inode]);
+                let request = self.request(self.mount, ROOT, NamespaceOp::ReturnHolds { epoch, inodes }, None);
+                self.submit(CommandKind::CheckedChange(request));
+                self.held.lost(&departed);
+                // A growing file cannot be returned alone.
+                if self.clock % 8 == 0 || !self.state.held_among(hold, &[inode]).unwrap().is_empty() {
+                    self.release();
+                }
             }
+            Obstacle::Allowance(_) => self.release(),
             // There is no data in any chunk.
             Obstacle::Growing(growing) => {
                 self.submit(CommandKind::FoundLength(growing));
@@ -459,7 +515,7 @@ impl World {
 
     fn send_past_obstacles(&mut self, request: &ChangeRequest) -> Result<NamespaceChange, Error> {
         loop {
-            match self.submit(CommandKind::Change(request.clone())) {
+            match self.submit(CommandKind::CheckedChange(request.clone())) {
                 Done::Change(answer) => return answer,
                 Done::Obstructed(obstacle) => self.clear(obstacle),
                 other => panic!("{other:?} to {request:?}"),
@@ -479,9 +535,18 @@ impl World {
         let read = NamespaceRead::GetAttributes { inode };
         let seen = self.ask_past_obstacles(self.other, &read);
         if let Some(shown) = shown {
-            assert_eq!(seen, Ok(NamespaceAnswer::Attributes(shown)));
+            assert_eq!(
+                seen,
+                Ok(NamespaceAnswer::Attributes(Attributes { rights: None, ..shown }))
+            );
         }
         if let Some(op) = op {
+            // The leader recalls a user's holds before the directories above them change.
+            if self.volume != VolumeId::DEFAULT
+                && matches!(op, NamespaceOp::SetAttributes { .. } | NamespaceOp::Rename { .. })
+            {
+                self.release();
+            }
             let request = self.request(self.other, ROOT, op, None);
             let _ = self.send_past_obstacles(&request);
         }
@@ -620,48 +685,67 @@ fn op(kind: u8, at: InodeId, other: InodeId, number: u8, value: u32) -> Namespac
     }
 }
 
+type Step = (u8, u8, u8, u8, u32, u8);
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let byte = any::<u8>;
+    prop::collection::vec((byte(), byte(), byte(), byte(), 0_u32..0o10000, byte()), 1..120)
+}
+
+fn play(world: &mut World, eager: bool, steps: Vec<Step>) {
+    for (kind, at, other, number, value, act) in steps {
+        let anywhere = value % 16 == 7;
+        world.begin_tree();
+        let at = world.pick(at, is_in_directory(kind), anywhere);
+        let other = world.pick(other, true, anywhere);
+        let number = if kind % KINDS >= 9 && !anywhere {
+            world.taken(at, number)
+        } else {
+            number
+        };
+        let op = op(kind, at, other, number, value);
+        match act {
+            0..=3 => world.interfere(at, Some(op)),
+            4..=7 => world.interfere(at, None),
+            16..=23 => world.compare(),
+            24..=31 => world.flush(),
+            32..=39 => world.purge(),
+            100..=119 => {
+                let directory = world.pick(act, true, true);
+                let kind = [0, 9, 14, 16][usize::from(number) % 4];
+                world.hold_for(&self::op(kind, directory, other, number, value));
+            }
+            120..=139 => world.look_up(at, name(number)),
+            140..=149 => world.list(at, (act < 145).then_some(&op)),
+            40..=79 => world.open(world.pick(number, false, anywhere)),
+            80..=99 => world.close(world.pick(number, false, anywhere)),
+            _ => {
+                let caller = if value % 4 == 0 {
+                    Caller { uid: 5, gid: 6 }
+                } else {
+                    ROOT
+                };
+                world.step(caller, &op);
+            }
+        }
+        if eager {
+            world.compare();
+        }
+    }
+    world.compare();
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
     #[test]
     fn what_is_foreseen_comes_to_pass(
         // Whether the queue is sent and everything is compared after every step.
         eager in prop::bool::weighted(0.3),
-        steps in prop::collection::vec((any::<u8>(), any::<u8>(), any::<u8>(), any::<u8>(), 0_u32..0o10000, any::<u8>()), 1..120)
+        steps in steps()
     ) {
         let mut world = World::new();
-        for (kind, at, other, number, value, act) in steps {
-            let anywhere = value % 16 == 7;
-            world.begin_tree();
-            let at = world.pick(at, is_in_directory(kind), anywhere);
-            let other = world.pick(other, true, anywhere);
-            let number = if kind % KINDS >= 9 && !anywhere { world.taken(at, number) } else { number };
-            let op = op(kind, at, other, number, value);
-            match act {
-                0..=3 => world.interfere(at, Some(op)),
-                4..=7 => world.interfere(at, None),
-                16..=23 => world.compare(),
-                24..=31 => world.flush(),
-                32..=39 => world.purge(),
-                100..=119 => {
-                    let directory = world.pick(act, true, true);
-                    let kind = [0, 9, 14, 16][usize::from(number) % 4];
-                    world.hold_for(&self::op(kind, directory, other, number, value));
-                }
-                120..=139 => world.look_up(at, name(number)),
-                140..=149 => world.list(at, (act < 145).then_some(&op)),
-                40..=79 => world.open(world.pick(number, false, anywhere)),
-                80..=99 => world.close(world.pick(number, false, anywhere)),
-                _ => {
-                    let caller = if value % 4 == 0 { Caller { uid: 5, gid: 6 } } else { ROOT };
-                    world.step(caller, &op);
-                }
-            }
-            if eager {
-                world.compare();
-            }
-        }
-        world.compare();
-    }
+        play(&mut world, eager, steps);
+}
 }
 
 #[test]

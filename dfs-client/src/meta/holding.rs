@@ -1,55 +1,42 @@
-//! Keeps the right to hold inodes: reserves inode numbers, renews the lease, and gives up
-//! everything that is held when another session wants some of it.
+//! Begins and ends the epochs in which this mount holds inodes, and reserves inode numbers for
+//! them. The requests for recalls renew their lease.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::meta::{MetaRequest, MetaResponse, Reservation};
-use dfs_common::{Backoff, ErrorCode, Hold, Result, SessionId};
+use dfs_common::wire::hold::Reserved;
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::{Backoff, Hold, Result, SessionId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::ahead::{Ahead, LOW_NUMBERS, PAUSE, REPORT_DEADLINE};
+use super::ahead::{Ahead, End, LOW_NUMBERS, PAUSE, REPORT_DEADLINE};
 use super::buffers::Buffers;
 use super::reason::{Reason, unexpected};
 use super::session::Session;
 
-/// How long a request for the inodes that others want waits at the leader. Well below the lease
-/// that its answer renews.
-const WANTED_WAIT: Duration = Duration::from_millis(250);
+/// Interval between two looks at the epoch.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// Additional time for the answer to arrive.
-const WANTED_DEADLINE: Duration = Duration::from_millis(600);
+/// The mount gives up what it holds if the lease is over at so many looks in a row.
+const PATIENCE_LOOKS: u32 = 5;
 
-/// After this long without an answer, the mount gives up what it holds.
-const PATIENCE: Duration = Duration::from_secs(2);
-
-/// After another session wanted a held inode, the mount holds nothing for this long.
+/// After trouble, the mount holds nothing for this long.
 const RESTS: Backoff = Backoff::new(REST_MIN, Duration::from_secs(30));
 const REST_MIN: Duration = Duration::from_secs(1);
 
-/// After this long without such a request, the time starts at the minimum again.
+/// The same after the leader has recalled the epoch.
+const REST_AFTER_RECALL: Duration = Duration::from_millis(250);
+
+/// After this long without trouble, the rest starts at the minimum again.
 const QUIET: Duration = Duration::from_mins(1);
 
 /// Existing directories are held for this long after the last change.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Why an epoch must end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
-    /// Another session wants what is held.
-    Wanted,
-    /// Too much is held, the mount has a new session, or it holds existing directories and no
-    /// longer changes them.
-    Renewed,
-    /// The leader did not answer in time, or a change had another outcome than this mount had
-    /// shown.
-    Trouble,
-}
-
-/// Time to report the lengths of files before the hold is given up. The group finds the remaining
+/// Time to report the lengths of files before their hold ends. The group finds the remaining
 /// lengths itself.
-const REPORT_TIME: Duration = Duration::from_millis(400);
+pub(super) const REPORT_TIME: Duration = Duration::from_millis(400);
 
 impl Session {
     /// Reports local changes, and keeps the right to make them, until `stop`.
@@ -74,8 +61,6 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
     loop {
         let hold = match begin(session).await {
             Ok(hold) => hold,
-            // The group checks every change of a user's mount before it is made.
-            Err(error) if error.code == ErrorCode::Unauthorized => return,
             Err(error) => {
                 tracing::debug!(%error, "nothing can be held now");
                 tokio::time::sleep(REST_MIN).await;
@@ -86,31 +71,25 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
         tracing::debug!(?end, "this mount gives up what it holds");
         ahead.start_yielding();
         let mut written = buffers.written();
+        let busy = written.clone();
         written.retain(|&inode| ahead.holds_data(inode));
-        // The other session may have wanted only an existing inode, and nothing that this mount
-        // created.
-        let is_blameless = end == End::Wanted && ahead.changes_of_existing().is_some();
-        if is_blameless {
-            ahead.hold_less();
-        }
         if end == End::Trouble {
             ahead.clear();
         } else {
-            buffers.report_all(Instant::now() + REPORT_TIME).await;
+            buffers.end_growth(&busy, Instant::now() + REPORT_TIME).await;
         }
-        ahead.pause();
+        ahead.stop(hold.epoch, end);
         tokio::join!(session.all_forgotten_by_kernel(), all_reported(session, hold.session));
         if end == End::Trouble && !written.is_empty() {
             leader_is_back(session, hold).await;
         }
         tokio::join!(buffers.lease_held(&written), session.report_all_opens());
         give_up(session, hold).await;
-        // The changes that waited are now sent, like all that are not about held inodes.
         ahead.resume();
         buffers.leases_ended();
-        if is_blameless {
-            tokio::time::sleep(REST_MIN).await;
-        } else if end != End::Renewed {
+        if end == End::Recalled {
+            tokio::time::sleep(REST_AFTER_RECALL).await;
+        } else if end == End::Trouble {
             if last_end.is_some_and(|last| last.elapsed() > QUIET) {
                 rests.reset();
             }
@@ -123,16 +102,18 @@ async fn keep_holding<B: Buffers>(session: &Session, buffers: &Arc<B>) {
 /// Reserves inode numbers, and gets the lease to use them.
 async fn begin(session: &Session) -> Result<Hold> {
     let id = session.id();
-    let reservation = reserve(session, id).await?;
+    let sent_ms = session.now_ms();
+    let Reserved {
+        reservation,
+        is_recalled,
+        actor,
+    } = reserve(session, id).await?;
     let hold = Hold {
         session: id,
         epoch: reservation.epoch,
     };
-    // Only this request gets the lease: the leader checks what other sessions want before it
-    // answers.
-    let sent_ms = session.now_ms();
-    if ask_wanted(session, hold, Duration::ZERO).await? {
-        // Nothing is held in the epoch, but the other session waits until it is over.
+    if is_recalled {
+        // Nothing is held in the epoch, but others may wait until it is over.
         give_up(session, hold).await;
         return Err(Reason::AlreadyWanted.into());
     }
@@ -142,6 +123,7 @@ async fn begin(session: &Session) -> Result<Hold> {
             return Err(Reason::SessionOver.into());
         }
         inner.held.begin(reservation);
+        inner.held.act_as(actor);
         inner.yielding = false;
     }
     session.ahead.renew(sent_ms);
@@ -149,23 +131,10 @@ async fn begin(session: &Session) -> Result<Hold> {
     Ok(hold)
 }
 
-async fn ask_wanted(session: &Session, hold: Hold, wait: Duration) -> Result<bool> {
-    let request = MetaRequest::Wanted {
-        hold,
-        wait_ms: session.leader.wait_within(wait).as_millis() as u32,
-    };
-    let what = || "whether anybody wants what this mount holds".to_owned();
-    let deadline = Instant::now() + wait + WANTED_DEADLINE;
-    match session.leader.ask(&request, deadline, wait, &what).await? {
-        MetaResponse::Wanted(wanted) => Ok(wanted),
-        _ => Err(unexpected("a request for wanted holds")),
-    }
-}
-
 /// Keeps the hold until something ends it.
 async fn hold_on<B: Buffers>(session: &Session, buffers: &Arc<B>, hold: Hold) -> End {
     let ahead = &session.ahead;
-    let mut good = Instant::now();
+    let mut unleased_looks = 0;
     let mut last_change = None;
     loop {
         if session.id() != hold.session {
@@ -174,6 +143,9 @@ async fn hold_on<B: Buffers>(session: &Session, buffers: &Arc<B>, hold: Hold) ->
         let (epoch, is_full, left) = ahead.state();
         if epoch != Some(hold.epoch) {
             return End::Trouble;
+        }
+        if let Some(end) = ahead.ending() {
+            return end;
         }
         if is_full {
             return End::Renewed;
@@ -193,30 +165,24 @@ async fn hold_on<B: Buffers>(session: &Session, buffers: &Arc<B>, hold: Hold) ->
         if left <= LOW_NUMBERS && !more_numbers(session, hold).await {
             return End::Renewed;
         }
-        let sent_ms = session.now_ms();
-        let answer = tokio::select! {
-            biased;
-            answer = ask_wanted(session, hold, WANTED_WAIT) => answer,
-            () = ahead.attention.notified() => continue,
+        let is_due = tokio::time::timeout(LOOK_EVERY, ahead.attention.notified())
+            .await
+            .is_err();
+        unleased_looks = if session.now_ms() < ahead.until_ms() {
+            0
+        } else {
+            unleased_looks + u32::from(is_due)
         };
-        match answer {
-            Ok(false) => {
-                good = Instant::now();
-                ahead.renew(sent_ms);
-            }
-            Ok(true) => return End::Wanted,
-            Err(error) if good.elapsed() > PATIENCE => {
-                tracing::info!(%error, "what this mount holds is given up: the leader does not answer in time");
-                return End::Trouble;
-            }
-            Err(_) => tokio::time::sleep(PAUSE).await,
+        if unleased_looks >= PATIENCE_LOOKS {
+            tracing::info!("what this mount holds is given up: the leader does not answer in time");
+            return End::Trouble;
         }
     }
 }
 
 /// Waits until a leader answers. The hold cannot be given up before that anyway.
 async fn leader_is_back(session: &Session, hold: Hold) {
-    while session.id() == hold.session && ask_wanted(session, hold, Duration::ZERO).await.is_err() {
+    while session.id() == hold.session && !session.has_leases() {
         tokio::time::sleep(PAUSE).await;
     }
 }
@@ -228,7 +194,7 @@ async fn more_numbers(session: &Session, hold: Hold) -> bool {
     ahead.pause();
     all_reported(session, hold.session).await;
     let same = match reserve(session, hold.session).await {
-        Ok(reservation) => ahead.more(hold.epoch, reservation),
+        Ok(reserved) => !reserved.is_recalled && ahead.more(hold.epoch, reserved.reservation),
         Err(_) => false,
     };
     if same {
@@ -248,7 +214,7 @@ async fn all_reported(session: &Session, id: SessionId) {
     }
 }
 
-async fn reserve(session: &Session, id: SessionId) -> Result<Reservation> {
+async fn reserve(session: &Session, id: SessionId) -> Result<Reserved> {
     let request = MetaRequest::Reserve {
         session: id,
         known: session.ahead.known_end(),
@@ -256,7 +222,7 @@ async fn reserve(session: &Session, id: SessionId) -> Result<Reservation> {
     let what = || "inode numbers for this mount".to_owned();
     let deadline = Instant::now() + REPORT_DEADLINE;
     match session.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
-        MetaResponse::Reserved(reservation) => Ok(reservation),
+        MetaResponse::Reserved(reserved) => Ok(*reserved),
         _ => Err(unexpected("a reservation")),
     }
 }

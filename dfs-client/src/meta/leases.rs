@@ -1,6 +1,7 @@
 //! The caches of names and attributes that this mount and its kernel have, and the write leases
 //! (see `dfs_lease`). `caching` uses and renews the first, `writing` the others.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -48,12 +49,10 @@ pub(crate) struct Leases {
     /// When the last request for recalls was sent that the leader answered, in milliseconds of the
     /// session's clock. 0 stands for never.
     pub(super) contact_ms: AtomicU64,
-    /// Ticks when a run of leases has begun, or when the leader turned out not to grant any.
+    /// Ticks when the leader has renewed the leases.
     pub(super) begun: watch::Sender<()>,
     /// Drops what the kernel has, once there is a kernel.
     pub(super) kernel: OnceLock<Arc<dyn KernelCache>>,
-    /// The leader is of a version without write leases.
-    pub(super) is_unknown: AtomicBool,
     /// No other mount was connected when the leader was heard last.
     pub(super) is_alone: AtomicBool,
     /// The leader did not answer a request for a write lease in time, and has not been heard since.
@@ -125,6 +124,17 @@ impl Leases {
         for &inode in inodes {
             inner.cache.forget(inode);
         }
+    }
+
+    /// This mount no longer holds these inodes. Answers that are on their way may be older than its
+    /// last changes of them.
+    pub(super) fn released(&self, inodes: &BTreeSet<InodeId>) {
+        self.answers_have_arrived();
+        let mut inner = self.inner.lock();
+        for &inode in inodes {
+            inner.cache.forget(inode);
+        }
+        inner.shown.released(inodes);
     }
 
     /// Drops everything, as when the session was lost.

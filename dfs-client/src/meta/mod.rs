@@ -16,6 +16,7 @@ mod opens;
 mod reason;
 pub(crate) mod refusals;
 mod requests;
+mod returning;
 mod search;
 mod sequence;
 mod session;

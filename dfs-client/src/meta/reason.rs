@@ -36,7 +36,7 @@ pub(super) enum Reason {
 
     #[error("{0}: the session that held it is over")]
     HoldOver(String),
-    #[error("another session already wants what this one would hold")]
+    #[error("the leader has recalled the holds of this mount")]
     AlreadyWanted,
     #[error("the metadata group grants no leases to this mount at present")]
     NoLeases,

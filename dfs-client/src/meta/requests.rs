@@ -13,46 +13,31 @@ const SENT_FIRST: u32 = 2;
 /// Changes count as made in a row if no pause between them is longer than this.
 const IN_A_ROW: Duration = Duration::from_millis(100);
 
-/// After a directory was refused, it is not asked for again for this long.
-const REFUSED: Duration = Duration::from_secs(3);
+/// After a directory was refused, it is not asked for again for this long. The first pause is
+/// short, since another mount may only have listed it.
+const REFUSED: Backoff = Backoff::new(Duration::from_millis(20), REFUSED_LONGEST);
+const REFUSED_LONGEST: Duration = Duration::from_secs(3);
 
 /// Directories that are remembered as refused.
 const REFUSED_MAX: usize = 1_024;
 
-/// After another mount wanted what this one held, it asks for no existing directory for this long.
-const RESTS: Backoff = Backoff::new(Duration::from_secs(5), REST_MAX);
-const REST_MAX: Duration = Duration::from_mins(5);
+/// After a volume has allowed no inodes, none are asked for during this time.
+const NO_INODES: Duration = Duration::from_secs(1);
 
 /// A change whose outcome is unknown may still take effect within this time.
 const IN_DOUBT: Duration = Duration::from_mins(1);
 
 /// What was asked for, and what not to ask for.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Requests {
     /// Directories that are asked for at present. Changes in them wait.
     pub(super) arriving: BTreeSet<InodeId>,
-    refused: BTreeMap<InodeId, Instant>,
+    refused: BTreeMap<InodeId, (Instant, Backoff)>,
     in_doubt_until: Option<Instant>,
-    /// See [`RESTS`].
-    rests_until: Option<Instant>,
-    rests: Backoff,
+    no_inodes_until: Option<Instant>,
     /// Changes in a row that could not be made here, and the time of the last.
     sent: u32,
     last: Option<Instant>,
-}
-
-impl Default for Requests {
-    fn default() -> Self {
-        Self {
-            arriving: BTreeSet::new(),
-            refused: BTreeMap::new(),
-            in_doubt_until: None,
-            rests_until: None,
-            rests: RESTS,
-            sent: 0,
-            last: None,
-        }
-    }
 }
 
 impl Requests {
@@ -69,14 +54,12 @@ impl Requests {
         self.in_doubt_until = Some(Instant::now() + IN_DOUBT);
     }
 
-    /// Another mount wanted what this one held.
-    pub(super) fn hold_less(&mut self) {
-        let now = Instant::now();
-        let is_repeated = self.rests_until.is_some_and(|until| now < until + REST_MAX);
-        if !is_repeated {
-            self.rests.reset();
-        }
-        self.rests_until = Some(now + self.rests.next_pause());
+    pub(super) fn refuse_inodes(&mut self) {
+        self.no_inodes_until = Some(Instant::now() + NO_INODES);
+    }
+
+    pub(super) fn may_ask_for_inodes(&self) -> bool {
+        self.no_inodes_until.is_none_or(|until| until <= Instant::now())
     }
 
     /// Whether it is time to ask for this directory.
@@ -88,18 +71,28 @@ impl Requests {
         let is_later = |time: &Instant| now < *time;
         self.sent > SENT_FIRST
             && !self.in_doubt_until.as_ref().is_some_and(is_later)
-            && !self.rests_until.as_ref().is_some_and(is_later)
-            && !self.refused.get(&directory).is_some_and(is_later)
+            && !self.refused.get(&directory).is_some_and(|(until, _)| is_later(until))
             && !self.arriving.contains(&directory)
     }
 
     pub(super) fn refuse(&mut self, directory: InodeId) {
         let now = Instant::now();
         if self.refused.len() >= REFUSED_MAX {
-            self.refused.retain(|_, until| now < *until);
+            self.refused.retain(|_, (until, _)| now < *until);
         }
         if self.refused.len() < REFUSED_MAX {
-            self.refused.insert(directory, now + REFUSED);
+            let (until, pauses) = self.refused.entry(directory).or_insert((now, REFUSED));
+            if now > *until + REFUSED_LONGEST {
+                pauses.reset();
+            }
+            *until = now + pauses.next_pause();
+        }
+    }
+
+    /// A change was made under the hold on this directory, so asking for it was worth it.
+    pub(super) fn used(&mut self, op: &NamespaceOp) {
+        for parent in op.parents() {
+            self.refused.remove(&parent);
         }
     }
 }

@@ -135,6 +135,11 @@ impl Session {
         self.life.borrow().id
     }
 
+    /// Whether the group checks the permissions of this mount.
+    pub(crate) const fn is_of_user(&self) -> bool {
+        self.own.user.is_some()
+    }
+
     /// Where this mount begins: the root, or the directory of its token.
     pub(crate) fn root(&self) -> InodeId {
         self.life.borrow().root
@@ -240,7 +245,7 @@ impl Session {
     /// be checked again after the data has arrived.
     pub(crate) fn may_grow(&self, inode: InodeId) -> Option<Hold> {
         let inner = self.ahead.valid(self.now_ms())?;
-        let may = |_: &HoldEpoch| !inner.yielding && inner.held.holds_data(inode);
+        let may = |_: &HoldEpoch| !inner.yielding && !inner.is_returning(inode) && inner.held.holds_data(inode);
         let epoch = inner.held.epoch().filter(may)?;
         // Read under the lock: a new session begins only after what is held was dropped.
         let session = self.id();

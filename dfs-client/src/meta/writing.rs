@@ -44,17 +44,9 @@ impl Inner {
     }
 }
 
-/// Whether the leader is of a version that knows leases.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LeasesKnown {
-    Yes,
-    No,
-}
-
 impl Leases {
-    /// The leader has answered. `known` says whether it knows leases.
-    pub(super) fn began(&self, known: LeasesKnown) {
-        self.is_unknown.store(known == LeasesKnown::No, Ordering::Release);
+    /// The leader has answered.
+    pub(super) fn began(&self) {
         self.is_away.store(false, Ordering::Release);
         self.begun.send_replace(());
     }
@@ -113,15 +105,13 @@ impl Session {
         is_away
     }
 
-    /// Gets the write leases on these files. `None` if the leader does not grant any.
-    pub(crate) async fn lease_to_write(&self, inodes: &[InodeId], deadline: Instant) -> Result<Option<WriteGrant>> {
+    /// Gets the write leases on these files.
+    pub(crate) async fn lease_to_write(&self, inodes: &[InodeId], deadline: Instant) -> Result<WriteGrant> {
+        self.make_known(inodes, deadline).await?;
         let mut begun = self.leases.begun.subscribe();
         loop {
             let session = self.id();
             let run = self.leases.inner.lock().cache.position().0;
-            if self.leases.is_unknown.load(Ordering::Acquire) {
-                return Ok(None);
-            }
             if self.leases.is_on() {
                 let request = MetaRequest::WriteLease(WriteLeaseRequest {
                     session,
@@ -145,7 +135,7 @@ impl Session {
                             inner
                                 .writes
                                 .granted(GrantOrder { term, number }, inodes.iter().copied());
-                            return Ok(Some(grant));
+                            return Ok(grant);
                         }
                     }
                     MetaResponse::WriteLease(None) => {}

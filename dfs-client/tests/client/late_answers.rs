@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_client::{Client, IfExists, OpenMode, Reply, SyncScope, Transport};
-use dfs_common::wire::lease::LeasedRequest;
+use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::Caller;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{ErrorCode, InodeId, MetaId, StorageId, ValidName};
+use dfs_common::{InodeId, MetaId, StorageId, ValidName};
 
 use crate::harness::cluster::{Cluster, Servers};
 use crate::harness::run::options;
@@ -21,12 +21,15 @@ struct LateReads(End);
 impl Transport for LateReads {
     fn meta<'a>(&'a self, server: MetaId, request: &'a MetaRequest) -> Reply<'a, MetaResponse> {
         Box::pin(async move {
-            // The mount takes this for a leader without leases, so it caches nothing.
-            if matches!(request, MetaRequest::Leased(LeasedRequest::Read { .. })) {
-                return Err(ErrorCode::BadMessage.into());
+            let mut answer = self.0.meta(server, request).await;
+            if let Ok(MetaResponse::Leased(LeasedAnswer::Read { grant, .. })) = &mut answer {
+                // So the mount caches nothing, and asks each time.
+                *grant = None;
             }
-            let answer = self.0.meta(server, request).await;
-            if matches!(request, MetaRequest::Read { .. }) {
+            if matches!(
+                request,
+                MetaRequest::Read { .. } | MetaRequest::Leased(LeasedRequest::Read { .. })
+            ) {
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
             answer

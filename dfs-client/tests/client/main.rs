@@ -12,6 +12,7 @@ mod conflicts;
 mod fake;
 mod files;
 mod harness;
+mod holds;
 mod late_answers;
 mod model;
 mod model_regressions;

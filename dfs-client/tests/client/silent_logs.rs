@@ -25,7 +25,7 @@ impl Transport for CutWhenWanted {
     fn meta<'a>(&'a self, server: MetaId, request: &'a MetaRequest) -> Reply<'a, MetaResponse> {
         Box::pin(async move {
             let answer = self.0.meta(server, request).await;
-            if matches!(answer, Ok(MetaResponse::Wanted(true))) {
+            if matches!(&answer, Ok(MetaResponse::Recalls(recalls)) if !recalls.holds.is_empty()) {
                 self.0.0.cut(Cable::Group, SILENCE_MS);
             }
             answer

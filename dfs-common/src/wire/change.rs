@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::hold::ListGrant;
 use super::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp};
 use crate::error::Error;
 use crate::id::{HoldEpoch, InodeId, SequenceNumber, SessionId};
@@ -38,6 +39,8 @@ pub struct ChangeAnswer {
     /// Attributes of what the change affected, as they are after it: the inode itself, and the
     /// directories whose entries changed. A client would ask for them next.
     pub parents: Vec<Attributes>,
+    /// For the new inode, if the session holds it.
+    pub list: ListGrant,
 }
 
 /// A change that a mount has made under a hold, and reports afterwards.

@@ -14,7 +14,7 @@ use super::callback::Callback;
 use super::change::{ChangeAnswer, ChangeRequest};
 use super::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
 use crate::error::Error;
-use crate::id::{InodeId, SessionId};
+use crate::id::{HoldEpoch, InodeId, SessionId};
 
 /// A session relies on its leases for this long after it sent the last request for recalls that the
 /// leader answered.
@@ -60,6 +60,9 @@ pub struct RecallQuestion {
     /// The last write lease that it got. If two sessions ask to keep the lease on one file, the one
     /// with the earlier grant has lost it without knowing.
     pub last_grant: GrantOrder,
+    /// The holds that it wants to renew. `None` after their recall: it changes nothing under them
+    /// any more, and has reported what it had changed.
+    pub holds: Option<HoldEpoch>,
 }
 
 /// Most files in [`RecallQuestion::writing`] and in one [`WriteLeaseRequest`].
@@ -67,15 +70,21 @@ pub const WRITE_LEASES_TOGETHER: usize = 1 << 12;
 
 /// Inodes that the session may not cache any longer. If `run` is not the session's own, that is
 /// every inode, and the session starts again in this run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recalls {
     pub run: LeaseRun,
     pub inodes: Vec<InodeId>,
-    /// Number of the last of these recalls, and of those in `write_leases` and `callbacks`.
+    /// Number of the last of these recalls, and of all the following.
     pub number: u64,
     /// Write leases that the session is to return, once it has written back what it has buffered.
     pub write_leases: Vec<WriteRecall>,
     pub callbacks: Vec<Callback>,
+    /// Held inodes that the session is to return, once it has reported its changes of them.
+    pub holds: Vec<HoldRecall>,
+    /// Files whose locks are delegated to the session, and that others want to lock.
+    pub locks: Vec<InodeId>,
+    /// Whether this renews the holds that the session has named. If not, it must release them all.
+    pub renews_holds: bool,
     /// Whether the session has the write leases on the files that it named when it began this run.
     pub kept: bool,
     /// No other mount is connected at present.
@@ -100,6 +109,16 @@ pub struct WriteRecall {
     pub grant: GrantNumber,
     /// Another session wants to write to the file too. Otherwise it only reads or changes it.
     pub to_write: bool,
+}
+
+/// A recall of the hold on one inode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldRecall {
+    pub inode: InodeId,
+    pub epoch: HoldEpoch,
+    /// The other session only reads, and this one has got a caching lease instead. So its kernel
+    /// may keep what it has.
+    pub keeps_cache: bool,
 }
 
 /// A grant of write leases.

@@ -11,7 +11,8 @@ pub use super::awaited::{AwaitedAnswer, AwaitedLock, MAX_BEHIND, WaitId};
 use super::callback::{CallbackDone, CallbackRequest, FileUse};
 pub use super::change::{ChangeAnswer, ChangeRequest, HeldChange, InodeVersion, Premise, Shown};
 use super::health::{HealthEvents, HealthRequest};
-use super::hold::{HeldDirectory, HoldRequest};
+pub use super::hold::Reservation;
+use super::hold::{HeldDirectory, HoldRequest, InodeRequest, Reserved};
 pub use super::keep_alive::{KEEP_ALIVE_MS, KeepAlive, KeepAliveAnswer, Notices, PANIC_BYTES_MAX, Panics};
 use super::keys::{KeyServerAnswer, KeyServerRequest};
 use super::lease::{LeaseKind, LeasedAnswer, LeasedRequest, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
@@ -69,17 +70,9 @@ pub enum MetaRequest {
     },
     /// Ends the hold epoch: the session holds nothing any more.
     Release(Hold),
-    /// Waits up to `wait_ms` until another session wants something that this session holds.
-    Wanted {
-        hold: Hold,
-        wait_ms: u32,
-    },
-    /// Files whose locks are delegated to the session and that others want to lock. Waits up to
-    /// `wait_ms` for one.
-    LocksWanted {
-        session: SessionId,
-        wait_ms: u32,
-    },
+    AllowInodes(InodeRequest),
+    /// A capability for the files that the session is going to create under its holds.
+    ReservedCapability(Hold),
     /// Reads that belong to one user action, answered in order from one state.
     Read {
         session: SessionId,
@@ -138,7 +131,7 @@ pub enum MetaRequest {
     },
 
     // Clients.
-    /// Renews a session's caching leases. Waits for a recall.
+    /// Renews a session's leases and holds. Waits for a recall.
     Recalls(RecallQuestion),
     Leased(LeasedRequest),
     WriteLease(WriteLeaseRequest),
@@ -255,12 +248,9 @@ pub enum MetaResponse {
     Change(ChangeAnswer),
     /// One result for each change in the request.
     Changes(Vec<Result<NamespaceChange, Error>>),
-    Reserved(Reservation),
+    Reserved(Box<Reserved>),
     /// The epoch that has begun.
     Released(HoldEpoch),
-    /// Whether the session must give up its holds, or has lost them already.
-    Wanted(bool),
-    LocksWanted(Vec<InodeId>),
     Read(Vec<Result<NamespaceAnswer, Error>>),
     /// `None`: nothing newer.
     Routing(Option<RoutingUpdate>),
@@ -350,28 +340,12 @@ pub const SESSION_LEASE_MS: u64 = 60_000;
 /// Interval at which a storage node renews its lease.
 pub const HEARTBEAT_MS: u64 = 100;
 
-/// The session may assign the inode numbers `first..end`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reservation {
-    pub first: InodeId,
-    pub end: InodeId,
-    pub epoch: HoldEpoch,
-}
-
 /// Number of inode numbers in one reservation. Those that a session does not use are lost, which is
 /// harmless with 2^64 of them.
 pub const RESERVED_INODES: u64 = 4_096;
 
 /// Most changes in one [`MetaRequest::Changes`].
 pub const MAX_CHANGES_TOGETHER: usize = 64;
-
-/// How long a mount relies on its holds after it sent the last request that the leader answered.
-pub const HOLD_LEASE_MS: u64 = 1_000;
-
-/// A session that does not give up a wanted hold within this time loses it. The gap to
-/// [`HOLD_LEASE_MS`] allows for clock differences, and for a leader that learns of the request just
-/// after it was deposed.
-pub const HOLD_TAKEN_MS: u64 = 1_500;
 
 /// Most changes of one session that may be in flight. Bounds the dedupe table.
 pub const MAX_CHANGES_IN_FLIGHT: u64 = 1_024;

@@ -7,7 +7,7 @@ pub use super::file_key::{NewData, NewKey, WrappedKey};
 use crate::access::{PrincipalName, Rights};
 use crate::cut::{CutEpoch, CutKind, LastCuts};
 
-use crate::id::{DataId, InodeId};
+use crate::id::{DataId, HoldEpoch, InodeId};
 use crate::layout::Layout;
 use crate::lock::{FileLock, LockOwner, LockRange, LockTable};
 use crate::name::ValidName;
@@ -323,9 +323,30 @@ pub enum NamespaceOp {
         inode: InodeId,
         access: SetAccess,
     },
+    /// The session no longer holds these inodes. It has reported all its changes of them.
+    ReturnHolds {
+        epoch: HoldEpoch,
+        inodes: Vec<InodeId>,
+    },
 }
 
 impl NamespaceOp {
+    /// Whether a mount may make a change of this kind under its holds, and report it afterwards.
+    #[must_use]
+    pub const fn can_be_held(&self) -> bool {
+        self.removes_names()
+            || matches!(
+                self,
+                Self::Create { .. }
+                    | Self::Mkdir { .. }
+                    | Self::Symlink { .. }
+                    | Self::Link { .. }
+                    | Self::SetAttributes { .. }
+                    | Self::SetLength { .. }
+                    | Self::CommitWrite { .. }
+            )
+    }
+
     /// Whether it can take a name away from an inode.
     #[must_use]
     pub const fn removes_names(&self) -> bool {
@@ -368,7 +389,8 @@ impl NamespaceOp {
             | Self::SetPolicy { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
-            | Self::ReturnLocks { .. } => false,
+            | Self::ReturnLocks { .. }
+            | Self::ReturnHolds { .. } => false,
         }
     }
 
@@ -395,7 +417,8 @@ impl NamespaceOp {
             | Self::SetAccess { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
-            | Self::ReturnLocks { .. } => (None, None),
+            | Self::ReturnLocks { .. }
+            | Self::ReturnHolds { .. } => (None, None),
         };
         first.into_iter().chain(second)
     }
@@ -418,6 +441,7 @@ impl NamespaceOp {
             Self::Lock { .. }
             | Self::Unlock { .. }
             | Self::ReturnLocks { .. }
+            | Self::ReturnHolds { .. }
             | Self::Create { .. }
             | Self::CreateUnnamed { .. }
             | Self::Mkdir { .. }
@@ -458,7 +482,8 @@ impl NamespaceOp {
             | Self::SetAccess { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
-            | Self::ReturnLocks { .. } => (None, None),
+            | Self::ReturnLocks { .. }
+            | Self::ReturnHolds { .. } => (None, None),
         };
         first.into_iter().chain(second)
     }

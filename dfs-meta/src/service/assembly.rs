@@ -13,14 +13,12 @@ use tokio_util::task::TaskTracker;
 
 use super::ask::QUEUE_MAX;
 use super::clock::Clock;
-use super::contested::Contested;
 use super::denials::Denials;
 use super::key_reports::KeyReports;
 use super::leases::Caching;
 use super::opens::Opens;
 use super::owner::{Nodes, Owner};
 use super::reports::Reports;
-use super::running::Running;
 use super::shared::{Applied, LongReads, Shared, StorageCaller};
 use super::silences::Silences;
 use super::tasks;
@@ -32,7 +30,6 @@ use super::tasks::health::WatchHealth;
 use super::tasks::nodes::{Grow, Retire};
 use super::tasks::purge::Purge;
 use super::tasks::trash::EmptyTrash;
-use super::wants::{LockWants, Wants};
 use super::witness::Witness;
 
 /// The parts from which [`assemble`] builds the service.
@@ -68,10 +65,6 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         credentials: parts.credentials,
         caching: Caching::new(),
         silences: Silences::default(),
-        wants: Wants::new(),
-        contested: Contested::new().into(),
-        running: Running::default(),
-        lock_wants: LockWants::new(),
         lock_waits: Mutex::default(),
         lock_queue: Mutex::default(),
         owner,

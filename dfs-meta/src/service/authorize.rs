@@ -18,10 +18,10 @@ const fn purpose(request: &MetaRequest) -> &'static str {
         MetaRequest::Change(_) | MetaRequest::Changes(_) | MetaRequest::Leased(LeasedRequest::Change(_)) => {
             "change the namespace"
         }
-        MetaRequest::Reserve { .. } | MetaRequest::Release(_) | MetaRequest::Wanted { .. } | MetaRequest::Hold(_) => {
+        MetaRequest::Reserve { .. } | MetaRequest::Release(_) | MetaRequest::AllowInodes(_) | MetaRequest::Hold(_) => {
             "hold inodes"
         }
-        MetaRequest::LocksWanted { .. } | MetaRequest::AwaitedLock(_) => "lock files",
+        MetaRequest::AwaitedLock(_) => "lock files",
         MetaRequest::WriteLease(_) => "write to files",
         MetaRequest::Running { .. } => "run programs",
         MetaRequest::CallBack(_) | MetaRequest::CallbackDone(_) => "share files",
@@ -30,7 +30,7 @@ const fn purpose(request: &MetaRequest) -> &'static str {
     }
 }
 
-/// What the mount of a user sends. It holds no inodes, since the group checks each of its changes.
+/// What the mount of a user sends.
 const fn is_for_users(request: &MetaRequest) -> bool {
     matches!(
         request,
@@ -43,7 +43,12 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::WriteLease(_)
             | MetaRequest::CallBack(_)
             | MetaRequest::CallbackDone(_)
-            | MetaRequest::LocksWanted { .. }
+            | MetaRequest::Changes(_)
+            | MetaRequest::Reserve { .. }
+            | MetaRequest::Release(_)
+            | MetaRequest::Hold(_)
+            | MetaRequest::AllowInodes(_)
+            | MetaRequest::ReservedCapability(_)
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Running { .. }
             | MetaRequest::Capability { .. }
@@ -69,9 +74,9 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Changes(_)
             | MetaRequest::Reserve { .. }
             | MetaRequest::Release(_)
-            | MetaRequest::Wanted { .. }
             | MetaRequest::Hold(_)
-            | MetaRequest::LocksWanted { .. }
+            | MetaRequest::AllowInodes(_)
+            | MetaRequest::ReservedCapability(_)
             | MetaRequest::Read { .. }
             | MetaRequest::Recalls(_)
             | MetaRequest::Leased(_)

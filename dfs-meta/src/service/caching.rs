@@ -13,7 +13,7 @@ use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{
     Attributes, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, StatFs,
 };
-use dfs_common::{InodeId, Result, SessionId, UserId, ValidName, VolumeId};
+use dfs_common::{Hold, InodeId, Result, SessionId, UserId, ValidName, VolumeId};
 use dfs_lease::{Access, Claim, LeaseTable, ReadMark, ToWrite};
 use dfs_namespace::Obstacle;
 use dfs_namespace::command::{CommandKind, Outcome};
@@ -93,15 +93,14 @@ impl Shared {
         let kind = |is_writer| if is_writer { LeaseKind::Write } else { LeaseKind::Cache };
         let mut found: Vec<_> = users.map(|(session, is_writer)| (session, kind(is_writer))).collect();
         found.extend(holder.map(|session| (session, LeaseKind::Hold)));
-        let runs = self.running.sessions(inode).into_iter();
-        found.extend(runs.map(|session| (session, LeaseKind::Program)));
+        self.leases(|table, _| found.extend(table.runners(inode).map(|session| (session, LeaseKind::Program))))?;
         found.sort_unstable();
         Ok(Some(found))
     }
 
     /// See [`LeaseTable::is_shared`].
-    pub(super) fn is_shared(&self, by: SessionId, inode: InodeId) -> Result<bool> {
-        self.leases(|table, now_ms| table.is_shared(now_ms, by, inode))
+    pub(super) fn is_shared(&self, inode: InodeId) -> Result<bool> {
+        self.leases(|table, now_ms| table.is_shared(now_ms, inode))
     }
 
     /// How many inodes this session may cache.
@@ -390,9 +389,16 @@ impl Shared {
     pub(super) async fn change(self: &Arc<Self>, change: ChangeRequest, until: Instant) -> Result<Made> {
         let (session, op) = (change.session, change.op.clone());
         let mut affected: Vec<InodeId> = op.parents().chain(op.subject()).collect();
-        if op.removes_names() {
-            affected.extend(self.named(session, &op, until).await?);
-        }
+        let named = if op.removes_names() {
+            self.named(session, &op, until).await?
+        } else {
+            Vec::new()
+        };
+        affected.extend(&named);
+        let _restricting = match self.restriction(session, &op, &named) {
+            Some(restriction) => Some(self.restrict(session, restriction).await?),
+            None => None,
+        };
         let mut claimed = affected.clone();
         // For chmod and chown, a kernel believes the owner that came with the file's name. A recall
         // of both the file and its directory ends that name.
@@ -514,7 +520,15 @@ impl Shared {
         // The session may have ended since the question came.
         self.check_session(session)?;
         confirmed?;
-        self.leases(|table, now_ms| table.answer(now_ms, session))
+        let renews_holds = match question.holds {
+            Some(epoch) => self.renew_holds(Hold { session, epoch })?,
+            None => false,
+        };
+        let recalls = self.leases(|table, now_ms| table.answer(now_ms, session))?;
+        Ok(Recalls {
+            renews_holds,
+            ..recalls
+        })
     }
 
     fn check_session(&self, session: SessionId) -> Result<()> {
@@ -536,14 +550,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Records that the hold of this session was taken, because its mount did not release it.
-    pub(super) fn lapse(&self, session: SessionId) {
-        let _ = self.leases(|table, now_ms| table.lapse(now_ms, session));
-    }
-
     /// These sessions have ended, and their mounts rely on nothing any more.
     pub(super) fn end_leases(&self, sessions: &[SessionId]) {
-        self.running.ended(sessions);
         let _ = self.leases(|table, now_ms| sessions.iter().for_each(|&session| table.ended(now_ms, session)));
         self.caching.wake();
     }

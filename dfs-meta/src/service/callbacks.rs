@@ -102,7 +102,8 @@ impl Shared {
 
     /// The sessions that have locks on the file, or run programs from it.
     fn lockers_and_runners(&self, inode: InodeId) -> Vec<SessionId> {
-        let mut sessions: BTreeSet<SessionId> = self.running.sessions(inode).into_iter().collect();
+        let runners = self.leases(|table, _| table.runners(inode).collect());
+        let mut sessions: BTreeSet<SessionId> = runners.unwrap_or_default();
         let read = [NamespaceRead::Locks { inode }];
         match self.state.read(SessionId::SYSTEM, &read, StatFs::default()).as_deref() {
             Ok([Ok(NamespaceAnswer::Locks(locks))]) => sessions.extend(locks.iter().map(|lock| lock.owner.session)),

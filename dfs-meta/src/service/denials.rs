@@ -33,8 +33,7 @@ struct Waiting {
 impl Denials {
     /// A request was refused as a whole.
     pub(super) fn request(&self, peer: NodeName, request: &MetaRequest, error: &Error) {
-        // From the refusal of a reservation, the mount of a user learns that it holds nothing.
-        if !is_denial(error.code) || matches!(request, MetaRequest::Reserve { .. }) {
+        if !is_denial(error.code) {
             return;
         }
         self.note(match request {

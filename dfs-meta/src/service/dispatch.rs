@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{ErrorCode, MetaId, NodeName, Result, RoutingVersion, SessionId};
+use dfs_common::{ErrorCode, MetaId, NodeName, Result, RoutingVersion};
 use dfs_namespace::state::Paths;
 use tracing::warn;
 
 use super::ask::Ask;
 use super::authorize::authorize;
 use super::shared::{Shared, not_leader};
-use super::{audit, chains, conflicts, existing, health, namespace, sessions, status, tokens};
+use super::{audit, chains, conflicts, existing, health, held_changes, holds, namespace, sessions, status, tokens};
 use super::{certificates, keys, trash, updates, users, volumes};
 
 /// Longest wait for a newer routing table. Callers ask again.
@@ -101,15 +101,15 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::KeepAlive(message) => sessions::keep_alive(shared, peer, message).await,
         MetaRequest::Sessions => status::sessions(shared).await,
         MetaRequest::Change(change) => namespace::change(shared, change, time).await,
-        MetaRequest::Changes(changes) => namespace::change_several(shared, changes, time).await,
+        MetaRequest::Changes(changes) => held_changes::apply(shared, changes, time).await,
         MetaRequest::Read { session, reads } => namespace::read(shared, session, reads, time).await,
         MetaRequest::Leased(request) => namespace::leased(shared, request, time).await,
         MetaRequest::Running { session, inode, run } => namespace::running(shared, session, inode, run),
-        MetaRequest::Reserve { session, known } => namespace::reserve(shared, session, known, time).await,
-        MetaRequest::Release(hold) => namespace::release(shared, hold, time).await,
+        MetaRequest::Reserve { session, known } => holds::reserve(shared, session, known, time).await,
+        MetaRequest::Release(hold) => holds::release(shared, hold, time).await,
         MetaRequest::Hold(request) => existing::hold(shared, request, time).await,
-        MetaRequest::Wanted { hold, wait_ms } => shared.wanted(hold, wait(wait_ms)).await.map(MetaResponse::Wanted),
-        MetaRequest::LocksWanted { session, wait_ms } => locks_wanted(shared, session, wait(wait_ms)).await,
+        MetaRequest::AllowInodes(request) => holds::allow_inodes(shared, request, time).await,
+        MetaRequest::ReservedCapability(hold) => users::reserved_capability(shared, hold).await,
         MetaRequest::AwaitedLock(awaited) => namespace::awaited_lock(shared, &awaited, time).await,
         MetaRequest::Recalls(question) => shared.recalls(question, time).await.map(MetaResponse::Recalls),
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
@@ -158,10 +158,6 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             Err(ErrorCode::BadMessage.into())
         }
     }
-}
-
-async fn locks_wanted(shared: &Arc<Shared>, session: SessionId, wait: Duration) -> Result<MetaResponse> {
-    shared.locks_wanted(session, wait).await.map(MetaResponse::LocksWanted)
 }
 
 /// Answers when the table is newer than `known`, when `wait` is over, or when this server no longer

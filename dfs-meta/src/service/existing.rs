@@ -24,12 +24,17 @@ impl Shared {
     /// `None` if the session cannot hold the directory.
     async fn hold_existing(self: &Arc<Self>, request: HoldRequest, until: Instant) -> Result<Option<HeldDirectory>> {
         let HoldRequest { hold, directory, .. } = request;
-        if self.is_shared(hold.session, directory)? || self.is_contested(hold.session, directory) {
+        let may_hold = self.state.is_held(hold)? && !self.is_shared(directory)?;
+        // What another session holds is not worth a recall.
+        if !may_hold
+            || self.state.may_hold(hold.session, directory) != Ok(true)
+            || !self.note_dependencies(hold, directory)?
+        {
             return Ok(None);
         }
         let mut files = Vec::new();
         for (_, inode) in self.files(&request).await? {
-            if !self.is_shared(hold.session, inode)? {
+            if !self.is_shared(inode)? {
                 files.push(inode);
             }
         }
@@ -42,6 +47,8 @@ impl Shared {
         if held.is_empty() {
             return Ok(None);
         }
+        self.note_volumes(hold.session, &held);
+        self.leases(|table, _| table.note_writer(hold))?;
         let attributes = held.remove(0);
         // From now on only this session changes the names.
         let is_complete = attributes.length_bytes <= HELD_TOGETHER as u64 * DIRECTORY_ENTRY_BYTES;
@@ -66,6 +73,7 @@ impl Shared {
             names,
             is_complete,
             files: held,
+            list: self.state.list_grant(hold.session, directory),
         }))
     }
 

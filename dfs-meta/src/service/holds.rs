@@ -1,126 +1,199 @@
-//! Recalls holds that other sessions need: the leader notifies the holder, and takes the hold if
-//! the holder does not release it in time.
+//! Grants, renews, recalls and takes holds. `dfs_lease` has the rules.
 //!
 //! The replicated state records the holds, so they outlive any leader. Only the leader knows which
-//! holds are wanted; after a change of leader, clients send their requests again.
-//!
-//! A mount relies on its holds for [`HOLD_LEASE_MS`] after it sent a question that was answered,
-//! and a leader answers only if a quorum has just confirmed it. So after [`HOLD_TAKEN_MS`] in one
-//! term, no mount relies on a hold that it has not released, even if the mount is cut off.
-//!
-//! [`HOLD_LEASE_MS`]: dfs_common::wire::meta::HOLD_LEASE_MS
+//! are wanted; after a change of leader, clients send their requests again.
 
 use std::time::Duration;
 
-use dfs_common::wire::meta::{ChangeRequest, HOLD_TAKEN_MS};
-use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead};
-use dfs_common::{Backoff, Hold, InodeId, Result, SessionId};
-use dfs_namespace::Obstacle;
+use dfs_common::wire::hold::{HELD_TOGETHER, InodeRequest, Reserved};
+use dfs_common::wire::meta::{ChangeRequest, MetaResponse, RESERVED_INODES};
+use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead, StatFs};
+use dfs_common::{Hold, InodeId, Result, SessionId};
+use dfs_lease::{Access, HoldWait, Trust};
+use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::request_error::RequestError;
-use super::shared::{Shared, not_leader};
-use dfs_namespace::command::CommandKind;
+use super::shared::{Applied, Shared, unexpected};
 
-/// Pauses between checks whether a hold has ended. The holder needs a few milliseconds.
-const LOOKS: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(8));
+pub(super) async fn reserve(
+    shared: &Shared,
+    session: SessionId,
+    known: InodeId,
+    time: Duration,
+) -> Result<MetaResponse> {
+    // Files that mounts have already shown to their processes, with inode numbers reserved earlier,
+    // are still admitted: they are few.
+    shared.check_room()?;
+    let count = RESERVED_INODES;
+    let reservation = match shared
+        .propose(CommandKind::Reserve { session, known, count }, time)
+        .await?
+    {
+        Outcome::Reserved(reserved) => reserved?,
+        other => return Err(unexpected(&other)),
+    };
+    let hold = Hold {
+        session,
+        epoch: reservation.epoch,
+    };
+    let trust = shared.trust(session);
+    // In this order: whoever takes the epoch or changes the user afterwards finds it in the table.
+    let may_use = shared.leases(|table, now_ms| table.begin_holds(now_ms, hold, trust))? && shared.may_keep(hold)?;
+    Ok(MetaResponse::Reserved(Box::new(Reserved {
+        reservation,
+        is_recalled: !may_use,
+        actor: shared.state.actor(session)?,
+    })))
+}
 
-/// Longest wait of one `Wanted` request. Mounts ask again.
-const WANTED_WAIT_MAX: Duration = Duration::from_millis(500);
+pub(super) async fn release(shared: &Shared, hold: Hold, time: Duration) -> Result<MetaResponse> {
+    match shared.propose(CommandKind::Release(hold), time).await? {
+        Outcome::Released(epoch) => {
+            shared.note_returned(hold.session, &[]);
+            Ok(MetaResponse::Released(epoch))
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub(super) async fn allow_inodes(shared: &Shared, request: InodeRequest, time: Duration) -> Result<MetaResponse> {
+    let volume = shared.state.volume_of(request.directory)?;
+    shared.leases(|table, _| table.note_volumes(request.hold.session, volume))?;
+    match shared.propose(CommandKind::AllowInodes(request), time).await? {
+        Outcome::Allowed(allowed) => allowed.map(MetaResponse::Allowed),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The inodes in the answers to these reads, as their holder would get them.
+fn listed(state: &Applied, holder: SessionId, reads: &[NamespaceRead]) -> Vec<InodeId> {
+    let answers = state.read(holder, reads, StatFs::default()).unwrap_or_default();
+    let described = reads.iter().zip(&answers);
+    let inodes = described.flat_map(|(read, answer)| dfs_lease::subjects(read, answer));
+    inodes.take(HELD_TOGETHER).collect()
+}
 
 impl Shared {
-    /// Notes the directories in which a session looks for names, and the hold that is in its way.
-    pub(super) fn note_visits(&self, by: SessionId, reads: &[NamespaceRead], obstacle: Option<&Obstacle>) {
-        for read in reads {
-            let (NamespaceRead::Lookup { parent: inode, .. }
-            | NamespaceRead::ReadDirectory { inode, .. }
-            | NamespaceRead::ReadEntries { inode, .. }) = *read
-            else {
-                continue;
-            };
-            if let Some(&Obstacle::Held(hold)) = obstacle {
-                self.contested.lock().recall(self.clock.now(), by, inode, hold);
-            } else {
-                self.is_contested(by, inode);
-            }
+    pub(super) fn trust(&self, session: SessionId) -> Trust {
+        self.user_of(session).map_or(Trust::Host, |_| Trust::User)
+    }
+
+    /// On a full disk nothing may be created any more, so no mount may do it without asking.
+    fn may_keep(&self, hold: Hold) -> Result<bool> {
+        let is_distrusted = self.silences.are_many() && self.silences.distrust(self.user_of(hold.session));
+        Ok(!is_distrusted && !self.consensus.lacks_room() && self.state.is_held(hold)?)
+    }
+
+    /// Only a leader that a quorum has just confirmed may call this.
+    pub(super) fn renew_holds(&self, hold: Hold) -> Result<bool> {
+        let trust = self.trust(hold.session);
+        Ok(self.may_keep(hold)? && self.leases(|table, now_ms| table.renew_holds(now_ms, hold, trust))?)
+    }
+
+    /// Notes on what a user's holds in this directory depend. `false`: it must not get any.
+    pub(super) fn note_dependencies(&self, hold: Hold, directory: InodeId) -> Result<bool> {
+        if self.trust(hold.session) == Trust::Host || self.leases(|table, _| table.depends_on(hold, directory))? {
+            return Ok(true);
         }
+        let inodes = self.state.dependencies(directory)?;
+        self.leases(|table, now_ms| table.depend_on(now_ms, hold, inodes))
     }
 
-    /// See [`Contested::visit`](super::contested::Contested::visit).
-    pub(super) fn is_contested(&self, by: SessionId, directory: InodeId) -> bool {
-        self.contested.lock().visit(self.clock.now(), by, directory)
-    }
-
-    /// Removes the request for a hold from a creation in a contested directory. A mount learns from
-    /// the answer whether it holds the new inode.
-    pub(super) fn withhold_if_contested(&self, change: &mut ChangeRequest) {
-        if let NamespaceOp::Create { parent, .. } | NamespaceOp::Mkdir { parent, .. } | NamespaceOp::Symlink { parent, .. } = change.op
+    /// Removes the request for a hold from a creation that cannot get one. The mount learns that
+    /// from the answer.
+    pub(super) fn prepare_hold(&self, change: &mut ChangeRequest) -> Result<()> {
+        let session = change.session;
+        // A rename may move held inodes below other directories.
+        let moving = match change.op {
+            NamespaceOp::Rename { .. } => self.leases(|table, _| table.epoch_of(session))?,
+            _ => None,
+        };
+        let Some(epoch) = change.hold.or(moving) else {
+            return Ok(());
+        };
+        for parent in change.op.parents() {
             // A change that its mount has already shown to a program was made under the hold.
-            && change.shown.is_none()
-            && self.is_contested(change.session, parent)
-        {
-            change.hold = None;
+            if !self.note_dependencies(Hold { session, epoch }, parent)? && change.shown.is_none() {
+                change.hold = None;
+            }
         }
+        Ok(())
     }
 
-    /// Waits until the holder has released the hold. Takes the hold from a mount that does not
-    /// answer.
-    pub(super) async fn end_hold(&self, hold: Hold, until: Instant) -> Result<()> {
-        let term = self.consensus.leadership().borrow().term;
-        let since = self.wants.note(hold, term, self.clock.now());
-        let mut looks = LOOKS;
+    /// Wakes the requests that wait for a hold, or for the locks of a file.
+    pub(super) fn note_returned(&self, session: SessionId, inodes: &[InodeId]) {
+        let _ = self.leases(|table, _| table.holds_returned(session, inodes));
+    }
+
+    /// Recalls a hold that is in the way of reads. A listing recalls all its entries at once, since
+    /// each return takes a round of consensus.
+    pub(super) async fn recall_for_reads(
+        &self,
+        (hold, inode): (Hold, InodeId),
+        reads: &[NamespaceRead],
+        until: Instant,
+    ) -> Result<()> {
+        let mut inodes = vec![inode];
+        // Whether a user may list a held directory is known only after its return.
+        let is_entry = reads.iter().all(|read| read.subject() != inode);
+        if is_entry && reads.iter().any(NamespaceRead::is_long) {
+            let reads = reads.to_vec();
+            let find = move |state: &Applied| state.held_among(hold, &listed(state, hold.session, &reads));
+            inodes.extend(self.blocking(find).await?.into_iter().filter(|&other| other != inode));
+        }
+        self.recall_holds(hold, Some((inodes, Access::Read)), until).await
+    }
+
+    /// Waits until the session has returned these inodes, or with `None` released the epoch. Takes
+    /// the epoch from a mount that does not do that in time.
+    pub(super) async fn recall_holds(
+        &self,
+        hold: Hold,
+        wanted: Option<(Vec<InodeId>, Access)>,
+        until: Instant,
+    ) -> Result<()> {
+        let mut returned = self.caching.forgotten.subscribe();
         loop {
-            if !self.state.is_held(hold)? {
-                self.wants.forget(hold);
-                return Ok(());
-            }
-            let now = *self.consensus.leadership().borrow();
-            if !now.is_self || now.term != term {
-                return Err(not_leader());
-            }
-            if self.clock.now().since(since) >= HOLD_TAKEN_MS {
-                warn!(
-                    session = hold.session.0,
-                    "the mount of this session did not give up what it holds within {HOLD_TAKEN_MS} ms; it is taken. \
-                     Names that it made may come late, its other late changes are refused"
-                );
-                let left = until.saturating_duration_since(Instant::now());
-                self.propose(CommandKind::Release(hold), left).await?;
-                self.wants.forget(hold);
-                self.lapse(hold.session);
-                return Ok(());
-            }
-            if Instant::now() >= until {
+            let wait = match &wanted {
+                None if !self.state.is_held(hold)? => return Ok(()),
+                None => self.leases(|table, now_ms| table.recall_epoch(now_ms, hold))?,
+                Some((inodes, access)) => {
+                    let held = self.state.held_among(hold, inodes)?;
+                    if held.is_empty() {
+                        self.note_returned(hold.session, inodes);
+                        return Ok(());
+                    }
+                    self.leases(|table, now_ms| table.recall_holds(now_ms, hold, &held, *access))?
+                }
+            };
+            let HoldWait::Wait { longest_ms } = wait else {
+                return self.take(hold, until).await;
+            };
+            self.caching.wake();
+            let now = Instant::now();
+            if now >= until {
                 // Not a timeout: the client would take this leader for dead.
                 return Err(RequestError::Held(hold.session).into());
             }
-            tokio::time::sleep(looks.next_pause()).await;
+            let next = until.min(now + Duration::from_millis(longest_ms));
+            let _ = tokio::time::timeout_at(next, returned.changed()).await;
         }
     }
 
-    /// Whether another session wants the hold, or the hold has ended. Waits up to `wait` for
-    /// either.
-    pub(super) async fn wanted(&self, hold: Hold, wait: Duration) -> Result<bool> {
-        let mut leadership = self.consensus.leadership();
-        let wait = if self.consensus.lacks_room() {
-            Duration::ZERO
-        } else {
-            wait
-        };
-        let wanted = tokio::select! {
-            biased;
-            wanted = self.wants.until_wanted(hold) => wanted,
-            _ = leadership.wait_for(|now| !now.is_self) => return Err(not_leader()),
-            () = tokio::time::sleep(wait.min(WANTED_WAIT_MAX)) => false,
-        };
-        // On a full disk nothing may be created any more, so no mount may do it without asking.
-        if wanted || self.consensus.lacks_room() || !self.state.is_held(hold)? {
-            return Ok(true);
-        }
-        // "No" lets the holder rely on its hold for a while, so only a leader that has not been
-        // replaced may answer that.
-        self.confirm_leadership().await?;
-        Ok(false)
+    async fn take(&self, hold: Hold, until: Instant) -> Result<()> {
+        warn!(
+            session = hold.session.0,
+            "the mount of this session did not give up what it holds in time; it is taken. Names that it made may \
+             come late, and so may changes of what nobody else has changed"
+        );
+        // First, since a writer that waits for the hold may go on before this task does.
+        self.leases(|table, now_ms| table.lapse(now_ms, hold.session))?;
+        let left = until.saturating_duration_since(Instant::now());
+        self.propose(CommandKind::Release(hold), left).await?;
+        self.silences.note(self.user_of(hold.session));
+        self.note_returned(hold.session, &[]);
+        Ok(())
     }
 }

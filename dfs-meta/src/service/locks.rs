@@ -7,20 +7,14 @@
 //! delegation, since its processes rely on the locks that it has granted. If its mount is silent,
 //! requests for those locks wait or are refused until the group ends the session.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
-use dfs_common::{Backoff, FileLock, InodeId, Result, SessionId};
+use dfs_common::{FileLock, InodeId, Result, SessionId};
 use tokio::time::Instant;
 
 use super::request_error::RequestError;
-use super::shared::{Shared, not_leader};
-
-/// Pauses between checks whether the delegation is returned. A mount needs a
-/// few milliseconds, more if it has to write data first.
-const LOOKS: Backoff = Backoff::new(Duration::from_millis(1), LOOK_SELDOM);
-const LOOK_SELDOM: Duration = Duration::from_millis(16);
+use super::shared::Shared;
 
 /// How long a request waits for a mount to return a delegation.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -28,24 +22,22 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Waiting calls that are compared with a new one.
 const MAX_LOOKED_AT: usize = 16;
 
-/// Longest wait of one `LocksWanted` request. Mounts ask again.
-const WAIT_MAX: Duration = Duration::from_secs(10);
-
 impl Shared {
     /// Waits until this session no longer decides about the file's locks.
     pub(super) async fn recall_locks(&self, inode: InodeId, session: SessionId, until: Instant) -> Result<()> {
-        let _want = self.lock_wants.note(session, inode);
         let until = until.min(Instant::now() + PATIENCE);
-        let mut looks = LOOKS;
+        let mut returned = self.caching.forgotten.subscribe();
+        let mut again = Instant::now();
         while self.state.decides_about_locks(session, inode)? {
-            if !self.leads() {
-                return Err(not_leader());
-            }
-            let pause = looks.next_pause();
-            if Instant::now() + pause >= until {
+            let now = Instant::now();
+            if now >= until {
                 return Err(RequestError::LocksUnknown { session, inode }.into());
             }
-            tokio::time::sleep(pause).await;
+            if now >= again {
+                again = now + Duration::from_millis(self.leases(|table, _| table.recall_locks(session, inode))?);
+                self.caching.wake();
+            }
+            let _ = tokio::time::timeout_at(until.min(again), returned.changed()).await;
         }
         Ok(())
     }
@@ -59,27 +51,5 @@ impl Shared {
             matches!(found.as_deref(), Ok([Ok(NamespaceAnswer::Lock(None))]))
         };
         waiting.find(is_free).copied()
-    }
-
-    /// Files whose locks other sessions want from this one. Waits up to `wait` for the first.
-    pub(super) async fn locks_wanted(&self, session: SessionId, wait: Duration) -> Result<Vec<InodeId>> {
-        let mut leadership = self.consensus.leadership();
-        let wanted: BTreeSet<InodeId> = tokio::select! {
-            biased;
-            wanted = self.lock_wants.until_wanted(session) => wanted.ok_or_else(not_leader)?,
-            _ = leadership.wait_for(|now| !now.is_self) => return Err(not_leader()),
-            () = tokio::time::sleep(wait.min(WAIT_MAX)) => return Ok(Vec::new()),
-        };
-        let mut left = Vec::new();
-        for inode in wanted {
-            // The waiting request may not have noticed yet that the delegation was returned.
-            if self.state.decides_about_locks(session, inode)? {
-                left.push(inode);
-            }
-        }
-        if left.is_empty() {
-            tokio::time::sleep(LOOK_SELDOM).await;
-        }
-        Ok(left)
     }
 }

@@ -16,14 +16,11 @@ use super::status::ALIVE_WITHIN_MS;
 /// nothing, or it is about the work of others.
 pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
     Some(match request {
-        MetaRequest::Wanted { .. }
-        | MetaRequest::LocksWanted { .. }
-        | MetaRequest::Routing { .. }
-        | MetaRequest::Recalls(_)
-        | MetaRequest::Report { .. } => return None,
-        MetaRequest::Read { .. } | MetaRequest::Leased(LeasedRequest::Read { .. }) | MetaRequest::Capability { .. } => {
-            MetadataRequest::Read
-        }
+        MetaRequest::Routing { .. } | MetaRequest::Recalls(_) | MetaRequest::Report { .. } => return None,
+        MetaRequest::Read { .. }
+        | MetaRequest::Leased(LeasedRequest::Read { .. })
+        | MetaRequest::ReservedCapability(_)
+        | MetaRequest::Capability { .. } => MetadataRequest::Read,
         MetaRequest::Change(_) | MetaRequest::Changes(_) | MetaRequest::Leased(LeasedRequest::Change(_)) => {
             MetadataRequest::Change
         }
@@ -34,6 +31,7 @@ pub(super) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
         | MetaRequest::CallbackDone(_)
         | MetaRequest::AwaitedLock(_)
         | MetaRequest::Hold(_)
+        | MetaRequest::AllowInodes(_)
         | MetaRequest::Running { .. } => MetadataRequest::Lease,
         MetaRequest::Update(Once {
             what: Update::OpenSession { .. },

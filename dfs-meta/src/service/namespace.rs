@@ -1,22 +1,21 @@
-//! Requests about the namespace: changes, reads, and what sessions reserve and hold to make changes
-//! by themselves.
+//! Requests about the namespace: single changes, and reads.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
-use dfs_common::wire::meta::{
-    AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, HeldChange, MAX_BEHIND, MAX_CHANGES_TOGETHER,
-    MetaResponse, Premise, RESERVED_INODES, Run,
+use dfs_common::wire::meta::{AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, MAX_BEHIND, MetaResponse, Run};
+use dfs_common::wire::namespace::{
+    Attributes, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, READS_MAX, SetAccess,
 };
-use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, NamespaceRead, READS_MAX, SetAccess};
-use dfs_common::{ErrorCode, Hold, InodeId, MetaId, Reason, Result, SessionId, UserId};
+use dfs_common::{ErrorCode, Hold, InodeId, Reason, Result, SessionId, UserId};
 use dfs_lease::ReadMark;
-use dfs_namespace::command::{CommandKind, Outcome};
+use dfs_namespace::Obstacle;
 use tokio::time::Instant;
 
 use super::caching::Made;
-use super::shared::{Shared, unexpected};
+use super::shared::Shared;
 use super::volumes;
 
 /// A user's request with more reads counts as long: each read may climb a thousand directories.
@@ -25,8 +24,6 @@ const SHORT_USER_READS_MAX: usize = 2;
 /// Why a request about the namespace is refused before the state decides about it.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("the disk of meta-{0} is nearly full, so nothing new is made; make room there, or remove files")]
-    DiskFull(MetaId),
     #[error("process {process} has waited longer for a lock of inode {inode}")]
     NotFirst { process: u32, inode: InodeId },
     #[error("process {asker} waits for a lock whose owner, process {holder} of session {session}, waits for it")]
@@ -35,8 +32,6 @@ enum Refusal {
         holder: u32,
         session: SessionId,
     },
-    #[error("{0} changes in one request; up to {max} of one session are allowed", max = MAX_CHANGES_TOGETHER)]
-    Changes(usize),
     #[error("{0} reads in one request; {max} are allowed", max = READS_MAX)]
     Reads(usize),
 }
@@ -44,28 +39,17 @@ enum Refusal {
 impl Reason for Refusal {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::DiskFull(_) => ErrorCode::NoSpace,
             Self::NotFirst { .. } => ErrorCode::LockConflict,
             Self::Deadlock { .. } => ErrorCode::Deadlock,
-            Self::Changes(_) => ErrorCode::BadMessage,
             Self::Reads(_) => ErrorCode::InvalidArgument,
         }
     }
 }
 
-/// Refuses a request that takes room while the disk is nearly full. It must happen here: a
-/// committed command cannot be refused.
-fn check_room(shared: &Shared) -> Result<()> {
-    if !shared.consensus.lacks_room() {
-        return Ok(());
-    }
-    Err(Refusal::DiskFull(shared.me).into())
-}
-
 async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -> Result<Made> {
     // A repeated request gets the answer of the change that was already made, even on a full disk.
     if change.op.takes_room()
-        && let Err(refused) = check_room(shared)
+        && let Err(refused) = shared.check_room()
         && !shared.state.is_answered(change.session, change.sequence)?
     {
         return Err(refused);
@@ -97,9 +81,21 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         }
         shared.lock_queue.lock().admit(request);
     }
-    shared.withhold_if_contested(&mut change);
+    shared.prepare_hold(&mut change)?;
     volumes::await_inode(shared, &change, time).await?;
+    let (session, epoch) = (change.session, change.hold);
+    let returned = match &change.op {
+        NamespaceOp::ReturnHolds { inodes, .. } => Some(inodes.clone()),
+        NamespaceOp::ReturnLocks { .. } => Some(Vec::new()),
+        _ => None,
+    };
     let made = shared.change(change, Instant::now() + time).await?;
+    if let Some(inodes) = returned.filter(|_| made.outcome.is_ok()) {
+        shared.note_returned(session, &inodes);
+    }
+    if let (Ok(NamespaceChange::Entry { held: true, .. }), Some(epoch)) = (&made.outcome, epoch) {
+        shared.leases(|table, _| table.note_writer(Hold { session, epoch }))?;
+    }
     if let Some((inode, lock, _)) = lock.filter(|_| made.outcome.is_ok()) {
         shared.lock_queue.lock().got(inode, &lock);
     }
@@ -121,6 +117,12 @@ fn change_answer(shared: &Shared, session: SessionId, made: &Made) -> ChangeAnsw
     ChangeAnswer {
         outcome: made.outcome.clone(),
         parents,
+        list: match &made.outcome {
+            Ok(NamespaceChange::Entry {
+                attributes, held: true, ..
+            }) => shared.state.list_grant(session, attributes.inode),
+            _ => ListGrant::NoList,
+        },
     }
 }
 
@@ -183,74 +185,17 @@ pub(super) async fn leased(shared: &Arc<Shared>, request: LeasedRequest, time: D
     Ok(MetaResponse::Leased(answer))
 }
 
-pub(super) async fn change_several(
-    shared: &Arc<Shared>,
-    mut changes: Vec<HeldChange>,
-    time: Duration,
-) -> Result<MetaResponse> {
-    let session = changes.first().map(|change| change.request.session);
-    if changes.len() > MAX_CHANGES_TOGETHER || changes.iter().any(|change| Some(change.request.session) != session) {
-        return Err(Refusal::Changes(changes.len()).into());
-    }
-    // A premise recalls the leases on what it names, so it must not name just anything. Users have
-    // no holds.
-    let is_user = session.is_some_and(|session| shared.user_of(session).is_some());
-    for HeldChange { request, premise } in &mut changes {
-        if is_user || premise.versions().len() > request.op.names().count() + 1 {
-            *premise = Premise::Hold;
-        }
-    }
-    let affected: Vec<InodeId> = changes
-        .iter()
-        .flat_map(|HeldChange { request, premise }| {
-            let named = premise.versions().iter().map(|version| version.inode);
-            request.op.parents().chain(request.op.subject()).chain(named)
-        })
-        .collect();
-    let (command, by) = (CommandKind::HeldChanges(changes), session.unwrap_or(SessionId::SYSTEM));
-    match shared
-        .propose_claimed(command, by, &affected, Instant::now() + time)
-        .await?
-    {
-        (Outcome::Changes(answers), _) => Ok(MetaResponse::Changes(answers)),
-        (other, _) => Err(unexpected(&other)),
-    }
-}
-
-pub(super) async fn reserve(
-    shared: &Shared,
-    session: SessionId,
-    known: InodeId,
-    time: Duration,
-) -> Result<MetaResponse> {
-    // Files that mounts have already shown to their processes, with inode numbers reserved earlier,
-    // are still admitted: they are few.
-    check_room(shared)?;
-    let command = CommandKind::Reserve {
-        session,
-        known,
-        count: RESERVED_INODES,
-    };
-    match shared.propose(command, time).await? {
-        Outcome::Reserved(reserved) => reserved.map(MetaResponse::Reserved),
-        other => Err(unexpected(&other)),
-    }
-}
-
-pub(super) async fn release(shared: &Shared, hold: Hold, time: Duration) -> Result<MetaResponse> {
-    match shared.propose(CommandKind::Release(hold), time).await? {
-        Outcome::Released(epoch) => Ok(MetaResponse::Released(epoch)),
-        other => Err(unexpected(&other)),
-    }
-}
-
 /// Notes whether the session runs programs from the file, and answers whether others do.
 pub(super) fn running(shared: &Shared, session: SessionId, inode: InodeId, run: Option<Run>) -> Result<MetaResponse> {
-    let term = shared.consensus.leadership().borrow().term;
-    let elsewhere = shared.running.hear(term, session, inode, run);
+    let elsewhere = shared.leases(|table, _| {
+        if let Some(run) = run {
+            table.hear_run(session, inode, run);
+        }
+        table.runners(inode).any(|other| other != session)
+    })?;
     // Checked only now, so that the end of the session cannot come in between.
     if run.is_some() && !shared.state.has_session(session)? {
-        shared.running.ended(&[session]);
+        shared.leases(|table, _| table.end_programs(session))?;
         return Err(ErrorCode::SessionExpired.into());
     }
     Ok(MetaResponse::Running(elsewhere))
@@ -314,7 +259,6 @@ async fn read_marked(
         } else {
             shared.state.read(session, reads, usage)
         };
-        shared.note_visits(session, reads, answers.as_ref().err());
         match answers {
             Ok(mut answers) => {
                 // Files that other mounts write to are read again once their writes have arrived.
@@ -328,6 +272,7 @@ async fn read_marked(
                 shared.denials.reads(session, reads, &answers);
                 return Ok((answers, since));
             }
+            Err(Obstacle::Held { inode, hold }) => shared.recall_for_reads((hold, inode), reads, until).await?,
             Err(obstacle) => shared.clear(obstacle, until).await?,
         }
     }

@@ -1,4 +1,4 @@
-//! Obstacles: what must happen before a request can be answered. Other sessions must release their
+//! Obstacles: what must happen before a request can be answered. Other sessions must return their
 //! holds or lock delegations, and the length of a file that was left growing must be found.
 //!
 //! A mount that holds a file may write and sync it without a message to the metadata group (see
@@ -72,7 +72,11 @@ impl Shared {
     /// Waits until the obstacle is gone.
     pub(super) async fn clear(self: &Arc<Self>, obstacle: Obstacle, until: Instant) -> Result<()> {
         match obstacle {
-            Obstacle::Held(hold) => self.end_hold(hold, until).await,
+            Obstacle::Held { inode, hold } => {
+                self.recall_holds(hold, Some((vec![inode], Access::Change)), until)
+                    .await
+            }
+            Obstacle::Allowance(hold) => self.recall_holds(hold, None, until).await,
             Obstacle::Locks { inode, session } => self.recall_locks(inode, session, until).await,
             Obstacle::Growing(growing) => {
                 self.fence_off(growing.hold.session, until).await?;

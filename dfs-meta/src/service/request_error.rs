@@ -56,6 +56,8 @@ pub(super) enum RequestError<'a> {
     // Others must act first.
     #[error("other mounts use what this request is about and have not answered yet: try again")]
     InUse,
+    #[error("the disk of meta-{0} is nearly full, so nothing new is made; make room there, or remove files")]
+    DiskFull(dfs_common::MetaId),
     #[error("session {0} holds it and has not given it up yet")]
     Held(SessionId),
     #[error(
@@ -97,6 +99,7 @@ impl Reason for RequestError<'_> {
             Self::Ended(_) => ErrorCode::SessionExpired,
             Self::TooMany { .. } | Self::TooLong { .. } => ErrorCode::InvalidArgument,
             Self::TooManyLeases(_) | Self::Shapeless(_) | Self::OtherAnswer { .. } => ErrorCode::BadMessage,
+            Self::DiskFull(_) => ErrorCode::NoSpace,
             Self::InUse | Self::Held(_) | Self::Unconfirmed | Self::TooManyWait => ErrorCode::Overloaded,
             Self::LocksUnknown { .. } => ErrorCode::LocksUnknown,
             Self::NoFault(_) => ErrorCode::Busy,

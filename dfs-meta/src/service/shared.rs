@@ -17,7 +17,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::ask::Ask;
 use super::asker;
 use super::clock::Clock;
-use super::contested::Contested;
 use super::deadlocks::Waits;
 use super::denials::Denials;
 use super::expiring::Expiring;
@@ -27,9 +26,7 @@ use super::lock_queue::LockQueue;
 use super::opens::Opens;
 use super::reports::Reports;
 use super::request_error::RequestError;
-use super::running::Running;
 use super::silences::Silences;
-use super::wants::{LockWants, Wants};
 use super::witness::Witness;
 use dfs_consensus::Consensus;
 use dfs_namespace::command::{Command, CommandKind, Outcome};
@@ -91,10 +88,6 @@ pub(super) struct Shared {
     /// `None`: this server has no key, in tests.
     pub(super) witness: Option<Arc<Witness>>,
     pub(super) key_reports: Mutex<KeyReports>,
-    pub(super) wants: Wants,
-    pub(super) contested: Mutex<Contested>,
-    pub(super) running: Running,
-    pub(super) lock_wants: LockWants,
     pub(super) lock_waits: Mutex<Waits>,
     pub(super) lock_queue: Mutex<LockQueue>,
     pub(super) owner: mpsc::Sender<Ask>,
@@ -112,6 +105,15 @@ impl std::fmt::Debug for Shared {
 impl Shared {
     pub(super) fn leads(&self) -> bool {
         self.consensus.leadership().borrow().is_self
+    }
+
+    /// Refuses a request that takes room while the disk is nearly full. It must happen before the
+    /// proposal: a committed command cannot be refused.
+    pub(super) fn check_room(&self) -> Result<()> {
+        if self.consensus.lacks_room() {
+            return Err(RequestError::DiskFull(self.me).into());
+        }
+        Ok(())
     }
 
     pub(super) fn notices(&self) -> Result<Notices> {

@@ -238,7 +238,7 @@ impl World {
         let session = self.session().await;
         let known = InodeId(0);
         let epoch = match self.call(CLIENT, MetaRequest::Reserve { session, known }).await {
-            MetaResponse::Reserved(reservation) => reservation.epoch,
+            MetaResponse::Reserved(reserved) => reserved.reservation.epoch,
             other => panic!("{other:?}"),
         };
         let mut inodes = Vec::new();

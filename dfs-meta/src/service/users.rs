@@ -8,7 +8,8 @@ use std::time::Duration;
 use dfs_common::wire::callback::CallbackKind;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Once, Update};
-use dfs_common::{Capability, ErrorCode, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
+use dfs_common::{Capability, ErrorCode, Hold, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
+use dfs_lease::Restriction;
 use dfs_namespace::Obstacle;
 use dfs_namespace::command::{CommandKind, Open, Outcome};
 use tokio::time::Instant;
@@ -19,7 +20,7 @@ use super::request_error::RequestError;
 use super::requester::Requester;
 use super::sessions::{self, Mount};
 use super::shared::{Applied, Shared, unexpected};
-use super::volumes;
+use super::{held_changes, volumes};
 
 /// How long the checks of one request run before other tasks get the thread. One check may climb a
 /// thousand directories, and the same thread answers heartbeats.
@@ -50,7 +51,6 @@ impl Reason for Refusal {
 fn session_of(request: &MetaRequest) -> Option<SessionId> {
     match request {
         MetaRequest::CloseSession { session }
-        | MetaRequest::LocksWanted { session, .. }
         | MetaRequest::Read { session, .. }
         | MetaRequest::Leased(LeasedRequest::Read { session, .. })
         | MetaRequest::Reserve { session, .. }
@@ -65,7 +65,8 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         | MetaRequest::Capability { session, .. } => Some(*session),
         MetaRequest::KeepAlive(message) => Some(message.session),
         MetaRequest::Changes(changes) => changes.first().map(|change| change.request.session),
-        MetaRequest::Release(hold) | MetaRequest::Wanted { hold, .. } => Some(hold.session),
+        MetaRequest::Release(hold) | MetaRequest::ReservedCapability(hold) => Some(hold.session),
+        MetaRequest::AllowInodes(request) => Some(request.hold.session),
         MetaRequest::Hold(request) => Some(request.hold.session),
         MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => Some(change.session),
         MetaRequest::Recalls(question) => Some(question.session),
@@ -107,6 +108,7 @@ pub(super) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
             }
             Ok(())
         }
+        MetaRequest::Changes(changes) => held_changes::check_of_user(shared, session, changes),
         MetaRequest::WriteLease(lease) => {
             check_count(lease.wanted.len())?;
             need(shared, session, &lease.wanted, |it| it.write, until).await
@@ -201,6 +203,14 @@ pub(super) async fn capability(
     Ok(MetaResponse::Capability(capability))
 }
 
+/// Only a user who has got a hold may write to files that the group does not know yet.
+pub(super) async fn reserved_capability(shared: &Shared, hold: Hold) -> Result<MetaResponse> {
+    shared.consensus.read_barrier().await?;
+    let is_writer = shared.leases(|table, _| table.is_writer(hold))? && shared.state.is_held(hold)?;
+    let capability = shared.state.reserved_capability(hold.session)?.filter(|_| is_writer);
+    Ok(MetaResponse::Capability(capability.ok_or(ErrorCode::HoldLost)?))
+}
+
 pub(super) async fn list(shared: &Shared) -> Result<MetaResponse> {
     shared.consensus.read_barrier().await?;
     shared.blocking(Applied::principals).await.map(MetaResponse::Principals)
@@ -218,6 +228,10 @@ pub(super) async fn change(
     let ends_sessions = match &change {
         PrincipalChange::Set(_, user, _) => user.disabled,
         change => matches!(change, PrincipalChange::Remove(..)),
+    };
+    let _restricting = match change {
+        PrincipalChange::Add(..) => None,
+        _ => Some(shared.restrict(SessionId::SYSTEM, Restriction::Everywhere).await?),
     };
     let secret = dfs_crypto::key::fresh_secret().map_err(dfs_common::Error::from)?;
     match shared

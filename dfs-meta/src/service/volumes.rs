@@ -114,7 +114,20 @@ pub(super) async fn set(
         .propose_claimed(command, SessionId::SYSTEM, &[directory], until)
         .await?;
     match done {
-        (Outcome::Administered(done), _) => done.map(|()| MetaResponse::Administered),
-        (other, _) => Err(unexpected(&other)),
+        (Outcome::Administered(done), _) => done?,
+        (other, _) => return Err(unexpected(&other)),
     }
+    // A new limit counts from the answer on, also for mounts that were allowed more before.
+    if let VolumeChange::Limits(limits) | VolumeChange::Quota(_, limits) = change
+        && limits.inodes.is_some()
+    {
+        let holds = shared.state.inode_allowances(directory)?;
+        for &hold in &holds {
+            shared.leases(|table, now_ms| table.recall_epoch(now_ms, hold))?;
+        }
+        for hold in holds {
+            shared.recall_holds(hold, None, until).await?;
+        }
+    }
+    Ok(MetaResponse::Administered)
 }

@@ -10,6 +10,7 @@ use dfs_common::config::Pacing;
 use dfs_common::wire::Lane;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, Once, Update};
+use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Incarnation, NodeName, Result, StorageId, codec};
@@ -58,15 +59,20 @@ impl Service for Requests {
             // A mount must report these before it can give up a hold, and has little time for that.
             // So they do not wait behind its own questions.
             MetaRequest::Changes(changes) => (Class::Bulk, changes.len()),
-            MetaRequest::Change(_) | MetaRequest::Leased(LeasedRequest::Change(_)) | MetaRequest::Hold(_) => {
-                (Class::Short, 1)
-            }
+            MetaRequest::Release(_) => (Class::Bulk, 1),
+            MetaRequest::Change(change) if matches!(change.op, NamespaceOp::ReturnHolds { .. }) => (Class::Bulk, 1),
+            MetaRequest::Change(_)
+            | MetaRequest::Leased(LeasedRequest::Change(_))
+            | MetaRequest::Hold(_)
+            | MetaRequest::Reserve { .. }
+            | MetaRequest::AllowInodes(_) => (Class::Short, 1),
             // Programs cause any number of these, and renewals of leases must not wait for them.
             MetaRequest::WriteLease(request) if !request.wanted.is_empty() => (Class::Short, 0),
             MetaRequest::Read { .. }
             | MetaRequest::Leased(_)
             | MetaRequest::CallBack(_)
             | MetaRequest::Capability { .. }
+            | MetaRequest::ReservedCapability(_)
             | MetaRequest::Update(Once {
                 what: Update::Allow(_), ..
             })
@@ -81,13 +87,7 @@ impl Service for Requests {
             indirect_cost: CHANGE_COST * changes as u32 + PAGE_COST * directories as u32,
             payload_bytes: 0,
             answer_bytes: directories.saturating_mul(PAGE_BYTES),
-            waits: matches!(
-                request,
-                MetaRequest::Routing { .. }
-                    | MetaRequest::Wanted { .. }
-                    | MetaRequest::LocksWanted { .. }
-                    | MetaRequest::Recalls(_)
-            ),
+            waits: matches!(request, MetaRequest::Routing { .. } | MetaRequest::Recalls(_)),
         }
     }
 

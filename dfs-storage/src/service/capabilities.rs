@@ -4,6 +4,9 @@
 //! for each data id that the user may read or write. The user's mount presents it here once, and
 //! every request about the data id is checked against it. A capability is valid until the next
 //! epoch, and heartbeats tell the node when that begins.
+//!
+//! A mount writes to new files before the group knows them. One capability covers the data ids that
+//! it has reserved, for writing only, so that the group still learns of everything that is read.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -19,6 +22,9 @@ const DATA_IDS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 16).unwrap();
 
 /// Sessions of one user that are remembered for one data id.
 const SESSIONS_MAX: usize = 64;
+
+/// Users whose capabilities for reserved numbers are remembered, with up to [`SESSIONS_MAX`] each.
+const CREATORS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 12).unwrap();
 
 /// Capabilities in one request.
 const PRESENTED_MAX: usize = 64;
@@ -46,20 +52,27 @@ impl Reason for CapabilityError {
     }
 }
 
-type Known = LruCache<(UserId, DataId), BTreeMap<SessionId, Capability>>;
+struct Known {
+    files: LruCache<(UserId, DataId), BTreeMap<SessionId, Capability>>,
+    /// Those that cover several data ids, the newest first.
+    reserved: LruCache<UserId, Vec<Capability>>,
+}
 
 /// See the module.
 pub(crate) struct Capabilities(Mutex<Known>);
 
 impl Default for Capabilities {
     fn default() -> Self {
-        Self(Mutex::new(LruCache::new(DATA_IDS_MAX)))
+        Self(Mutex::new(Known {
+            files: LruCache::new(DATA_IDS_MAX),
+            reserved: LruCache::new(CREATORS_MAX),
+        }))
     }
 }
 
 impl std::fmt::Debug for Capabilities {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Capabilities({} data ids)", self.0.lock().len())
+        write!(f, "Capabilities({} data ids)", self.0.lock().files.len())
     }
 }
 
@@ -119,7 +132,14 @@ impl Capabilities {
         }
         let mut known = self.0.lock();
         for capability in shown {
-            let of_data = known.get_or_insert_mut((user, capability.data), BTreeMap::new);
+            if capability.following > 0 {
+                let of_user = known.reserved.get_or_insert_mut(user, Vec::new);
+                of_user.retain(|known| known.epoch >= capability.epoch && known != capability);
+                of_user.insert(0, *capability);
+                of_user.truncate(SESSIONS_MAX);
+                continue;
+            }
+            let of_data = known.files.get_or_insert_mut((user, capability.data), BTreeMap::new);
             // Capabilities of earlier epochs are no longer valid.
             of_data.retain(|_, known| known.epoch >= capability.epoch);
             if of_data.len() >= SESSIONS_MAX {
@@ -132,7 +152,7 @@ impl Capabilities {
 
     /// The table of the file whose capability the user has presented.
     pub(crate) fn table_of(&self, user: UserId, data: DataId) -> Option<ChainTableId> {
-        Some(self.0.lock().peek(&(user, data))?.values().next()?.table)
+        Some(self.0.lock().files.peek(&(user, data))?.values().next()?.table)
     }
 
     /// Checks a user's request.
@@ -148,15 +168,19 @@ impl Capabilities {
         let fits = |capability: &Capability| {
             let is_present = key.is_some_and(|key| capability.epoch >= key.epoch);
             let allows = match how {
-                Use::Read => capability.read || capability.write,
+                Use::Read => capability.following == 0 && (capability.read || capability.write),
                 Use::Write(cut) => capability.write && cut <= capability.cut,
             };
             is_present && allows && session.is_none_or(|session| session == capability.session)
         };
         let mut known = self.0.lock();
         let mut is_allowed = |data: &DataId| {
-            let of_data = known.get(&(user, *data));
+            let of_data = known.files.get(&(user, *data));
             of_data.is_some_and(|sessions| sessions.values().any(fits))
+                || known
+                    .reserved
+                    .get(&user)
+                    .is_some_and(|all| all.iter().any(|it| it.covers(*data) && fits(it)))
         };
         match data_ids.iter().find(|data| !is_allowed(data)) {
             None => Ok(()),

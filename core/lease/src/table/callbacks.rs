@@ -71,6 +71,7 @@ mod tests {
             wait_ms: 0,
             writing: Vec::new(),
             last_grant: GrantOrder::default(),
+            holds: None,
         });
         table.answer(now_ms, SESSION)
     }

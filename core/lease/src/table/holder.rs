@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::callback::{CallbackKind, FileUse};
-use dfs_common::wire::lease::{GrantOrder, LEASE_MS, LEASE_OVER_MS, WriteRecall};
+use dfs_common::wire::lease::{GrantOrder, HoldRecall, LEASE_MS, LEASE_OVER_MS, WriteRecall};
 use dfs_common::wire::meta::SESSION_LEASE_MS;
 use dfs_common::{InodeId, SessionId};
 
@@ -52,6 +52,9 @@ pub(super) enum RecallKind {
     Cache,
     /// A session that confirms it promises to return the lease.
     Write(WriteRecall),
+    /// The same for a hold, and for the delegation of locks.
+    Hold(HoldRecall),
+    Locks,
     /// A session that confirms it promises to answer.
     Callback(CallbackKind),
 }

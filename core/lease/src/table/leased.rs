@@ -3,6 +3,8 @@
 use dfs_common::SessionId;
 use dfs_common::wire::lease::GrantNumber;
 
+use crate::access::Access;
+
 #[derive(Debug, Default)]
 pub(super) struct Leased {
     pub(super) leases: Vec<Lease>,
@@ -10,7 +12,8 @@ pub(super) struct Leased {
     /// Claims under way, by their access.
     pub(super) reads: u32,
     pub(super) changes: u32,
-    pub(super) write_requests: u32,
+    /// The numbers and sessions of those for the write lease, oldest first.
+    pub(super) write_requests: Vec<(u64, SessionId)>,
     pub(super) cooling_until_ms: u64,
     /// Until then, a session that lost the write lease may have writes on their way.
     pub(super) unfenced_until_ms: u64,
@@ -45,9 +48,28 @@ pub(super) enum Recalled {
 
 impl Leased {
     pub(super) fn is_idle(&self, now_ms: u64) -> bool {
-        let claims = self.reads + self.changes + self.write_requests;
         let is_quiet = self.cooling_until_ms.max(self.unfenced_until_ms) <= now_ms;
-        self.leases.is_empty() && self.writer.is_none() && claims == 0 && is_quiet
+        self.leases.is_empty() && self.writer.is_none() && self.reads == 0 && !self.is_changing() && is_quiet
+    }
+
+    pub(super) fn is_changing(&self) -> bool {
+        self.changes > 0 || !self.write_requests.is_empty()
+    }
+
+    pub(super) fn begin(&mut self, access: Access, claim: (u64, SessionId)) {
+        match access {
+            Access::Read => self.reads += 1,
+            Access::Change | Access::Measure => self.changes += 1,
+            Access::Write => self.write_requests.push(claim),
+        }
+    }
+
+    pub(super) fn end(&mut self, access: Access, number: u64) {
+        match access {
+            Access::Read => self.reads = self.reads.saturating_sub(1),
+            Access::Change | Access::Measure => self.changes = self.changes.saturating_sub(1),
+            Access::Write => self.write_requests.retain(|&(other, _)| other != number),
+        }
     }
 }
 

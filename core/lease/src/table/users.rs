@@ -28,10 +28,10 @@ impl LeaseTable {
         self.volumes.entry(session).or_default().extend(volumes);
     }
 
-    /// Whether the session was told about a file in this volume, in this term.
+    /// Whether the session may have opened a file in this volume, in this term.
     #[must_use]
     pub fn has_used(&self, session: SessionId, volume: VolumeId) -> bool {
-        self.volumes.get(&session).is_some_and(|used| used.contains(&volume))
+        self.has_earlier_holds(session) || self.volumes.get(&session).is_some_and(|used| used.contains(&volume))
     }
 
     /// How many inodes sessions may cache or write to.
@@ -45,16 +45,21 @@ impl LeaseTable {
         self.sessions.get(&session).map_or(0, |holder| holder.leases)
     }
 
-    /// Whether a session other than this one uses the inode, or did recently, or somebody writes to
-    /// it. Nobody should hold it then.
-    pub fn is_shared(&mut self, now_ms: u64, by: SessionId, inode: InodeId) -> bool {
-        if self.shared.get(&inode).is_some_and(|&until_ms| now_ms < until_ms) {
+    /// Whether several sessions use the inode at present, or somebody writes to it. Nobody should
+    /// hold it then.
+    pub fn is_shared(&mut self, now_ms: u64, inode: InodeId) -> bool {
+        if self.sharing.is_shared(now_ms, inode) {
             return true;
         }
         let Some(leased) = self.inodes.get_mut(&inode) else {
             return false;
         };
         leased.drop_over(&self.sessions);
-        leased.writer.is_some() || leased.write_requests > 0 || leased.leases.iter().any(|lease| lease.session != by)
+        leased.writer.is_some() || !leased.write_requests.is_empty()
+    }
+
+    /// Whether a change of the inode by this session would recall something.
+    pub fn is_used_by_others(&mut self, than: SessionId, inode: InodeId) -> bool {
+        self.users(inode).iter().any(|&(session, _)| session != than)
     }
 }

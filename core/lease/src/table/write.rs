@@ -52,7 +52,8 @@ impl LeaseTable {
         let is_used = |inode| {
             self.inodes.get(inode).is_some_and(|leased| {
                 let is_own = leased.writer.is_some_and(|writer| writer.session == claim.by);
-                !is_own && leased.reads + leased.changes > 0
+                let is_earlier = |&(number, by): &(u64, SessionId)| number < claim.number && by != claim.by;
+                !is_own && (leased.reads + leased.changes > 0 || leased.write_requests.iter().any(is_earlier))
             })
         };
         if claim.inodes.iter().any(is_used) {

@@ -6,12 +6,11 @@ use dfs_common::wire::namespace::{
 use dfs_common::{InodeId, Permissions, TrashId, ValidName};
 
 use super::refusal::{Refusal, Rule};
+use super::view::View;
 use super::{Checker, SET_ID};
 use crate::acl::is_acl;
 use crate::obstacle::{OpError, OpResult};
 use crate::rows::{InodeRow, TrashRow};
-use crate::store::{self, Rows, keys};
-use crate::transaction::{need_directory, probe};
 
 const STICKY: u32 = 0o1000;
 
@@ -20,9 +19,14 @@ const FOR_OTHERS: u32 = 0o077;
 
 const WRITE: Permissions = Permissions::WRITE;
 
-impl<R: Rows + ?Sized> Checker<'_, R> {
+impl<V: View> Checker<'_, V> {
     pub(crate) fn check_change(&self, op: &NamespaceOp) -> OpResult<()> {
         self.reach_all(op)?;
+        self.check_reachable(op)
+    }
+
+    /// Checks a change of inodes that the user can reach.
+    pub(super) fn check_reachable(&self, op: &NamespaceOp) -> OpResult<()> {
         match op {
             // Without `exclusive`, it may only open what exists.
             NamespaceOp::Create {
@@ -30,7 +34,7 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
                 name,
                 exclusive: false,
                 ..
-            } if self.find(*parent, name)?.is_some() => {
+            } if self.view.find(*parent, name)?.is_some() => {
                 self.need("search", *parent, Some(|it| it.execute), Permissions::READ)
             }
             NamespaceOp::Mknod {
@@ -53,7 +57,7 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
                 self.may_add(*parent)?;
                 // As with the protected_hardlinks of Linux: nobody can keep alive files of others
                 // by linking to them.
-                let row = self.inode(*inode)?;
+                let row = self.view.inode(*inode)?;
                 let posix = self.posix(*inode, &row)?;
                 if !(self.owns(&row) || posix.read && posix.write) {
                     return Err(self.not_permitted(Rule::Link));
@@ -135,7 +139,7 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
                 if let SetAccess::Inherit(from) | SetAccess::Adopt { from, .. } = access {
                     self.need("search", *from, Some(|it| it.execute), Permissions::READ)?;
                 }
-                let row = self.inode(*inode)?;
+                let row = self.view.inode(*inode)?;
                 if row.guard.is_some() {
                     return self.need_granted("change the access list of", *inode, &row, Permissions::SHARE);
                 }
@@ -144,7 +148,7 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
             }
             NamespaceOp::Lock { inode, .. } => self.need_lock(*inode),
             // These only end what the session has.
-            NamespaceOp::Unlock { .. } | NamespaceOp::ReturnLocks { .. } => Ok(()),
+            NamespaceOp::Unlock { .. } | NamespaceOp::ReturnLocks { .. } | NamespaceOp::ReturnHolds { .. } => Ok(()),
             NamespaceOp::Restore { id, parent, .. } => self.may_restore(*id, *parent),
             _ => Err(self.not_permitted(Rule::ForHosts)),
         }
@@ -163,8 +167,8 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
 
     fn may_restore(&self, id: TrashId, parent: InodeId) -> OpResult<()> {
         self.may_add(parent)?;
-        let entry: Option<TrashRow> = store::get(self.rows, &keys::trash(id))?;
-        match entry.zip(InodeRow::get(self.rows, id.inode)?) {
+        let entry = self.view.trash(id)?;
+        match entry.zip(self.view.row(id.inode)?) {
             Some((entry, row)) if !self.has_in_trash(&entry, &row)? => Err(self.not_permitted(Rule::Restore)),
             // As for a move: nobody can put a directory of others in a place of their choice.
             Some((entry, row)) if row.is_directory() && !self.owns(&row) && entry.directory != parent => {
@@ -192,12 +196,6 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
         .into()
     }
 
-    fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>> {
-        need_directory(self.rows, self.session, parent)?;
-        let (found, _) = probe(self.rows, self.hasher, parent, name)?;
-        Ok(found.map(|found| found.entry.inode))
-    }
-
     /// Whether names in the directory may change.
     fn may_add(&self, directory: InodeId) -> OpResult<()> {
         self.need("change names in", directory, Some(|it| it.write && it.execute), WRITE)
@@ -211,10 +209,10 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
         name: &ValidName,
         needs: Permissions,
     ) -> OpResult<Option<(InodeId, InodeRow)>> {
-        let Some(inode) = self.find(parent, name)? else {
+        let Some(inode) = self.view.find(parent, name)? else {
             return Ok(None);
         };
-        let (directory, row) = (self.inode(parent)?, self.inode(inode)?);
+        let (directory, row) = (self.view.inode(parent)?, self.view.inode(inode)?);
         self.need_granted("remove or move names in", parent, &directory, needs)?;
         if directory.mode & STICKY != 0 && !self.owns(&directory) && !self.owns(&row) {
             return Err(self.not_permitted(Rule::Sticky));
@@ -224,7 +222,7 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
     }
 
     fn need_owner(&self, what: &str, inode: InodeId, list: Permissions) -> OpResult<()> {
-        let row = self.inode(inode)?;
+        let row = self.view.inode(inode)?;
         if !self.owns(&row) {
             return Err(self.not_permitted(Rule::ForOwner { what, inode }));
         }
@@ -235,7 +233,7 @@ impl<R: Rows + ?Sized> Checker<'_, R> {
         if *set == SetAttributes::default() {
             return Ok(());
         }
-        let row = self.inode(inode)?;
+        let row = self.view.inode(inode)?;
         self.need_granted("change", inode, &row, WRITE)?;
         let is_now = |time: Option<SetTime>| time.is_none_or(|time| time == SetTime::Now);
         let touches = set.mode.is_none() && set.uid.is_none() && set.gid.is_none();

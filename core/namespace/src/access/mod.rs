@@ -7,34 +7,37 @@
 //!
 //! `changes` and `reads` have the tables of what each operation needs.
 
-pub(crate) mod actor;
 mod changes;
+mod holds;
+pub(crate) mod predict;
 mod reads;
 mod refusal;
+mod view;
 
 use std::cell::Cell;
 use std::fmt;
 
 use dfs_common::access::Reason;
+use dfs_common::actor::{Actor, Scope};
 use dfs_common::wire::namespace::{AccessExplained, Attributes};
-use dfs_common::{AccessList, CutEpoch, DataId, ErrorCode, InodeId, Permissions, Rights, SessionId, User};
+use dfs_common::{CutEpoch, DataId, ErrorCode, InodeId, Permissions, Rights, SessionId, User};
 
-use actor::{Actor, Scope};
 use refusal::{Lack, Refusal};
+pub(crate) use view::governing;
+use view::{Stored, View};
 
 use crate::acl::{ACCESS, Acl, CAPABILITY};
 use crate::name_hash::NameHash;
 use crate::obstacle::{OpError, OpResult};
 use crate::rows::{Body, InodeRow, XattrRow};
-use crate::store::{self, Rows, StoreError, keys};
-use crate::transaction::need_inode;
+use crate::store::Rows;
 
 /// Bits that make a program run with another identity.
 pub(crate) const SET_ID: u32 = 0o6000;
 
 /// Maximum number of directories above an inode that are checked. Only hosts can use inodes that
 /// lie deeper.
-const DEPTH_MAX: usize = 1_024;
+pub(crate) const DEPTH_MAX: usize = 1_024;
 
 /// Who gets a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,29 +47,31 @@ pub(crate) enum Holder {
     Other,
 }
 
-/// Checks what one user may do, on rows of one version.
-pub(crate) struct Checker<'a, R: Rows + ?Sized> {
-    rows: &'a R,
-    hasher: &'a dyn NameHash,
-    session: SessionId,
+/// Checks what one user may do.
+pub(crate) struct Checker<'a, V> {
+    view: V,
     actor: &'a Actor,
     user: &'a User,
     scope: Option<Scope>,
     climbed_levels: Cell<usize>,
 }
 
-impl<R: Rows + ?Sized> fmt::Debug for Checker<'_, R> {
+impl<V> fmt::Debug for Checker<'_, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Checker({})", self.user.name)
     }
 }
 
-impl<'a, R: Rows + ?Sized> Checker<'a, R> {
+impl<'a, R: Rows + ?Sized> Checker<'a, Stored<'a, R>> {
     pub(crate) const fn new(rows: &'a R, hasher: &'a dyn NameHash, session: SessionId, actor: &'a Actor) -> Self {
+        Self::over(Stored { rows, hasher, session }, actor)
+    }
+}
+
+impl<'a, V: View> Checker<'a, V> {
+    const fn over(view: V, actor: &'a Actor) -> Self {
         Self {
-            rows,
-            hasher,
-            session,
+            view,
             actor,
             user: &actor.user,
             scope: actor.scope,
@@ -81,12 +86,6 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
 
     fn climb(&self) {
         self.climbed_levels.set(self.climbed_levels.get() + 1);
-    }
-
-    /// The inode as the session may see it. If another session holds it, that is an obstacle: that
-    /// session may have changed the permissions without reporting it yet.
-    fn inode(&self, inode: InodeId) -> OpResult<InodeRow> {
-        need_inode(self.rows, self.session, inode)
     }
 
     fn owns(&self, row: &InodeRow) -> bool {
@@ -132,10 +131,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
         if row.xattr_bytes == 0 {
             return Ok(None);
         }
-        Ok(store::get(
-            self.rows,
-            &keys::xattr(inode, &self.hasher.hash(inode, name)),
-        )?)
+        self.view.xattr(inode, name)
     }
 
     /// What permission bits and access list allow together.
@@ -152,17 +148,9 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
         })
     }
 
-    /// What the access list that governs the inode grants.
-    fn granted_by_list(&self, row: &InodeRow) -> OpResult<(Permissions, Reason)> {
-        Ok(match governing(self.rows, row)? {
-            Some((_, list)) => list.decide(self.user),
-            None => (Permissions::ALL, Reason::NoList),
-        })
-    }
-
     /// What both the access list and the session's token grant.
     fn granted(&self, row: &InodeRow) -> OpResult<(Permissions, Reason)> {
-        let (granted, reason) = self.granted_by_list(row)?;
+        let (granted, reason) = self.view.granted(row, self.user)?;
         let limit = self.scope.map_or(Permissions::ALL, |scope| scope.permissions);
         Ok((granted.intersection(limit), reason))
     }
@@ -172,7 +160,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
     /// a path. The directories of a file that has had several names are not known: only its own
     /// permissions protect it.
     fn barrier(&self, inode: InodeId) -> OpResult<Option<InodeId>> {
-        let row = |inode| InodeRow::get(self.rows, inode);
+        let row = |inode| self.view.row(inode);
         let Some(first) = row(inode)?.filter(|_| inode != InodeId::ROOT) else {
             return Ok(None);
         };
@@ -185,7 +173,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
                 // The directory was removed, so nobody knows whom it let through.
                 return Ok((!self.owns(&first)).then_some(directory));
             };
-            let is_granted = row.guard == passed || self.granted_by_list(&row)?.0.contains(Permissions::READ);
+            let is_granted = row.guard == passed || self.view.granted(&row, self.user)?.0.contains(Permissions::READ);
             if !is_granted || !self.posix(directory, &row)?.execute {
                 return Ok(Some(directory));
             }
@@ -205,7 +193,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
                 Some(InodeId::ROOT) | None => return Ok(false),
                 Some(inode) => {
                     self.climb();
-                    let row = InodeRow::get(self.rows, inode)?;
+                    let row = self.view.row(inode)?;
                     at = row.and_then(|row| row.above());
                 }
             }
@@ -245,9 +233,9 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
 
     /// Adds what the user may do to attributes, and removes the key if the user may not use the
     /// data.
-    fn show(&self, attributes: &mut Attributes) -> OpResult<()> {
+    pub(crate) fn show(&self, attributes: &mut Attributes) -> OpResult<()> {
         let inode = attributes.inode;
-        let Some(row) = InodeRow::get(self.rows, inode)? else {
+        let Some(row) = self.view.row(inode)? else {
             return Err(ErrorCode::StaleInode.into());
         };
         attributes.rights = Some(self.rights(inode, &row)?);
@@ -272,7 +260,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
 
     /// Checks both rules.
     fn need(&self, what: &str, inode: InodeId, posix: Option<fn(Rights) -> bool>, list: Permissions) -> OpResult<()> {
-        let row = self.inode(inode)?;
+        let row = self.view.inode(inode)?;
         if let Some(allows) = posix
             && !allows(self.posix(inode, &row)?)
         {
@@ -293,7 +281,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
     /// than they have, and a token for others needs the permission to share.
     pub(crate) fn may_lend(&self, directory: InodeId, lent: Permissions, holder: Holder) -> OpResult<()> {
         self.reach(directory)?;
-        let row = self.inode(directory)?;
+        let row = self.view.inode(directory)?;
         if !row.is_directory() {
             return Err(Refusal::TokenForFile(directory).into());
         }
@@ -314,7 +302,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
 
     /// Checks whether the user may lock the file. As for flock(2), readers may get exclusive locks.
     fn need_lock(&self, inode: InodeId) -> OpResult<()> {
-        let row = self.inode(inode)?;
+        let row = self.view.inode(inode)?;
         match self.data(inode, &row)? {
             (false, false) => Err(self.denied("lock", inode, Lack::Data)),
             _ => Ok(()),
@@ -323,7 +311,7 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
 
     /// Checks whether the user may write to the file's data.
     fn need_write(&self, inode: InodeId) -> OpResult<()> {
-        let row = self.inode(inode)?;
+        let row = self.view.inode(inode)?;
         if self.data(inode, &row)?.1 {
             return Ok(());
         }
@@ -331,20 +319,9 @@ impl<'a, R: Rows + ?Sized> Checker<'a, R> {
     }
 }
 
-/// The access list that governs an inode, and the inode that it belongs to.
-pub(crate) fn governing<R: Rows + ?Sized>(
-    rows: &R,
-    row: &InodeRow,
-) -> Result<Option<(InodeId, AccessList)>, StoreError> {
-    let Some(guard) = row.guard else { return Ok(None) };
-    let list: Option<AccessList> = store::get(rows, &keys::access(guard))?;
-    list.map(|list| Some((guard, list)))
-        .ok_or_else(|| StoreError::Broken(format!("the access list of inode {guard} is gone")))
-}
-
 /// What a user may do with an inode, and why.
-pub(crate) fn explain<R: Rows + ?Sized>(checker: &Checker<'_, R>, inode: InodeId) -> OpResult<AccessExplained> {
-    let row = checker.inode(inode)?;
+pub(crate) fn explain<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> OpResult<AccessExplained> {
+    let row = checker.view.inode(inode)?;
     let (granted, reason) = checker.granted(&row)?;
     let barrier = checker.barrier(inode)?;
     Ok(AccessExplained {
@@ -367,12 +344,9 @@ type DataPlace = (DataId, CutEpoch, dfs_common::ChainTableId);
 ///
 /// # Errors
 /// `AccessDenied` if neither.
-pub(crate) fn data_rights<R: Rows + ?Sized>(
-    checker: &Checker<'_, R>,
-    inode: InodeId,
-) -> OpResult<((bool, bool), DataPlace)> {
+pub(crate) fn data_rights<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> OpResult<((bool, bool), DataPlace)> {
     checker.reach(inode)?;
-    let row = checker.inode(inode)?;
+    let row = checker.view.inode(inode)?;
     let Body::Regular { data, cut, layout, .. } = row.body else {
         return Err(crate::refusal::Refusal::NotRegular(inode).into());
     };

@@ -4,16 +4,17 @@ use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, Permissions};
 
 use super::Checker;
+use super::view::Stored;
 use crate::acl::is_acl;
 use crate::obstacle::OpResult;
 use crate::read;
 use crate::store::Rows;
 
-impl<R: Rows + ?Sized> Checker<'_, R> {
+impl<R: Rows + ?Sized> Checker<'_, Stored<'_, R>> {
     /// Checks a question, answers it, and leaves out what the user may not know.
     pub(crate) fn read(&self, read: &NamespaceRead) -> OpResult<NamespaceAnswer> {
         self.check_read(read)?;
-        let mut answer = read::read(self.rows, self.hasher, self.session, read)?;
+        let mut answer = read::read(self.view.rows, self.view.hasher, self.view.session, read)?;
         match &mut answer {
             NamespaceAnswer::Attributes(attributes) => self.show(attributes)?,
             NamespaceAnswer::Directory { entries, .. } => {

@@ -2,20 +2,16 @@
 
 use std::time::Duration;
 
-use dfs_common::inode_rules::{may_set_mode, mode_after, time_after};
+use dfs_common::inode_rules::{may_set_mode, mode_after, restricts, time_after};
 use dfs_common::wire::namespace::{NamespaceChange, SetAttributes, WriteCommit};
 use dfs_common::{InodeId, PolicyChange};
 
 use super::acl;
 use super::length::commit_to;
-use crate::access::SET_ID;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
-use crate::rows::InodeRow;
 use crate::store::Rows;
 use crate::transaction::Transaction;
-
-const PERMISSION_BITS: u32 = 0o777;
 
 /// How far the ctime that a user's mount reports may be from the group's time.
 const CLOCK_TRUST: Duration = Duration::from_mins(1);
@@ -53,7 +49,7 @@ pub(crate) fn set_attributes<S: Rows + ?Sized>(
         ctime
     };
     row.touch_ctime(ctime);
-    if restricts(before, &row) {
+    if restricts(before, (row.mode, row.uid, row.gid)) {
         tx.restricts(&row);
     }
     let attributes = tx.put_and_show(inode, &row)?;
@@ -62,14 +58,6 @@ pub(crate) fn set_attributes<S: Rows + ?Sized>(
         created: false,
         held: false,
     })
-}
-
-/// Whether somebody may have lost permissions, or may still write to a file that is now setuid or
-/// setgid.
-const fn restricts((mode, uid, gid): (u32, u32, u32), row: &InodeRow) -> bool {
-    let removed = mode & !row.mode & PERMISSION_BITS != 0;
-    let gains_identity = row.mode & !mode & SET_ID != 0;
-    removed || gains_identity || uid != row.uid || gid != row.gid
 }
 
 pub(crate) fn set_policy<S: Rows + ?Sized>(

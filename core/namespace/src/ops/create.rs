@@ -262,8 +262,7 @@ fn new_row<S: Rows + ?Sized>(
         change: 1,
         policy: directory.policy,
         xattr_bytes: 0,
-        // Inodes in volumes are not held: limits must be checked before anybody sees the inode.
-        hold: hold.filter(|_| directory.volume == VolumeId::DEFAULT),
+        hold: hold.filter(|_| tx.context.holds_in_volumes || directory.volume == VolumeId::DEFAULT),
         growing: false,
         guard: directory.guard,
         home: Some(parent),

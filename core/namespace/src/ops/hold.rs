@@ -1,11 +1,13 @@
-//! Holds on inodes that exist already.
+//! Grants holds on inodes that exist already, and takes single ones back.
 
-use dfs_common::wire::namespace::Attributes;
-use dfs_common::{Hold, InodeId, VolumeId};
+use dfs_common::wire::hold::HELD_TOGETHER;
+use dfs_common::wire::namespace::{Attributes, NamespaceChange};
+use dfs_common::{Hold, HoldEpoch, InodeId};
 
+use crate::obstacle::OpResult;
 use crate::rows::{Body, InodeRow};
 use crate::store::{Overlay, Rows, StoreError, keys};
-use crate::transaction::is_valid;
+use crate::transaction::{Transaction, is_valid};
 
 /// Lets a session hold a directory and files in it. Returns their attributes, without those that it
 /// cannot hold, and nothing at all without the directory.
@@ -46,7 +48,24 @@ fn may_hold<S: Rows + ?Sized>(rows: &Overlay<'_, S>, hold: Hold, row: &InodeRow)
         Some(other) if other.session != hold.session => !is_valid(rows, other)?,
         _ => true,
     };
-    // The limits of a volume are checked before a change is shown to anybody.
-    let is_free = is_free && row.volume == VolumeId::DEFAULT;
     Ok(is_free && row.nlink > 0 && row.xattr_bytes == 0 && !row.growing)
+}
+
+/// A growing file stays held: without its hold, nobody would know that its length is uncertain.
+pub(super) fn return_holds<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    epoch: HoldEpoch,
+    inodes: &[InodeId],
+) -> OpResult<NamespaceChange> {
+    let hold = Some(Hold {
+        session: tx.session(),
+        epoch,
+    });
+    for &inode in inodes.iter().take(HELD_TOGETHER) {
+        if let Some(mut row) = InodeRow::get(tx.rows, inode)?.filter(|row| row.hold == hold && !row.growing) {
+            row.hold = None;
+            tx.put_inode(inode, &row)?;
+        }
+    }
+    Ok(NamespaceChange::Done)
 }

@@ -7,7 +7,7 @@
 
 use dfs_common::inode_rules::{drops_privileges, is_stale, length_limit_bytes, without_privileges};
 use dfs_common::wire::namespace::{NamespaceChange, WriteCommit};
-use dfs_common::{ActorId, CutEpoch, CutKind, ErrorCode, InodeId, LastCuts, Timestamp};
+use dfs_common::{ActorId, CutEpoch, CutKind, ErrorCode, InodeId, LastCuts, Timestamp, VolumeId};
 
 use super::xattr::drop_capability;
 use crate::obstacle::{Growing, OpError, OpResult};
@@ -138,9 +138,11 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
         note_holes(row, Holes::Possible);
     }
     // Only a valid hold tells other sessions that the length is uncertain, so the file is marked
-    // only with one.
+    // only with one. The length that the group finds later is checked against no permission and no
+    // quota.
+    let may_grow = tx.context.user.is_none() && row.volume == VolumeId::DEFAULT;
     row.growing = match row.hold {
-        Some(hold) if commit.growing && matches!(row.body, Body::Regular { .. }) => {
+        Some(hold) if may_grow && commit.growing && matches!(row.body, Body::Regular { .. }) => {
             hold.session == tx.session() && is_valid(tx.rows, hold)?
         }
         _ => false,

@@ -102,6 +102,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
         NamespaceOp::Lock { inode, lock, .. } => lock::lock(tx, *inode, lock),
         NamespaceOp::Unlock { inode, owner, range } => lock::unlock(tx, *inode, *owner, *range),
         NamespaceOp::ReturnLocks { inode, locks } => lock::return_locks(tx, *inode, locks),
+        NamespaceOp::ReturnHolds { epoch, inodes } => hold::return_holds(tx, *epoch, inodes),
         NamespaceOp::Restore { id, parent, name, key } => trash::restore(tx, *id, *parent, name, key.as_ref()),
     }
 }

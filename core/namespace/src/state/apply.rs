@@ -94,6 +94,7 @@ impl<S: Store> Applier<'_, S> {
         if !matches!(
             kind,
             CommandKind::Change(_)
+                | CommandKind::ChangeOfFormat18(_)
                 | CommandKind::CheckedChange(_)
                 | CommandKind::Changes(_)
                 | CommandKind::HeldChanges(_)
@@ -113,6 +114,7 @@ impl<S: Store> Applier<'_, S> {
     }
 
     /// Each kind of command has a function of its own.
+    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     fn execute(&mut self, kind: &CommandKind, ask: Ask) -> Result<Outcome, StoreError> {
         let (time, _) = ask;
         match kind {
@@ -144,6 +146,9 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::ChangeVolume { directory, change } => self.change_volume(*directory, *change),
             CommandKind::ChangePrincipals { change, secret } => self.change_principals(change, *secret, time),
             CommandKind::Change(request) => self.change(request, Condition::Format15, time).map(Outcome::from),
+            CommandKind::ChangeOfFormat18(request) => {
+                self.change(request, Condition::Format18, time).map(Outcome::from)
+            }
             CommandKind::CheckedChange(request) => self.change(request, Condition::Checked, time).map(Outcome::from),
             CommandKind::Changes(all) => self.changes(all.iter().map(|request| (request, Condition::Format15)), time),
             CommandKind::HeldChanges(all) => self.changes(
@@ -154,7 +159,11 @@ impl<S: Store> Applier<'_, S> {
                 self.reserve(*session, *known, *count).map(Outcome::Reserved)
             }
             CommandKind::Release(hold) => self.release(*hold).map(Outcome::Released),
+            CommandKind::HoldOutsideVolumes { hold, directory, files } => {
+                self.hold_outside_volumes(*hold, *directory, files)
+            }
             CommandKind::Hold { hold, directory, files } => self.hold_existing(*hold, *directory, files),
+            CommandKind::AllowInodes(request) => self.allow_inodes(request),
             CommandKind::FoundLength(found) => self.found_length(found, time),
             CommandKind::EmptyTrash(entries) => self.empty_trash(entries, ask),
             CommandKind::Purged { inodes } => self.purged(inodes, time),

@@ -37,6 +37,8 @@ pub(super) enum Condition<'a> {
     Premise(&'a Premise),
     /// Its caller is checked against the inodes as they are now.
     Checked,
+    /// The same in a log up to format 18, when nothing in a volume was held.
+    Format18,
     /// It comes from a log up to format 15, and keeps the rules of that time.
     Format15,
 }
@@ -134,7 +136,7 @@ impl<S: Store> Applier<'_, S> {
     fn may_be_late(&self, request: &ChangeRequest, condition: Condition<'_>) -> Result<bool, StoreError> {
         match condition {
             Condition::Premise(premise) => conditions::is_true(&self.rows, self.hasher, request, premise),
-            Condition::Checked | Condition::Format15 => Ok(false),
+            Condition::Checked | Condition::Format18 | Condition::Format15 => Ok(false),
         }
     }
 
@@ -193,6 +195,7 @@ impl<S: Store> Applier<'_, S> {
             time: request.shown.map_or(time, |shown| shown.time.near(time, CLOCK_TRUST)),
             hold: request.hold,
             is_late,
+            holds_in_volumes: !matches!(condition, Condition::Format18 | Condition::Format15),
             keeps_paths: !matches!(condition, Condition::Format15),
             inode: request.shown.and_then(|shown| shown.inode),
             // A user's machine is not trusted to say who the user is.
@@ -205,7 +208,9 @@ impl<S: Store> Applier<'_, S> {
             routing: &self.routing,
         };
         let checked = match condition {
-            Condition::Checked => conditions::check_caller(&self.rows, self.hasher, context, &request.op),
+            Condition::Checked | Condition::Format18 => {
+                conditions::check_caller(&self.rows, self.hasher, context, &request.op)
+            }
             Condition::Premise(_) | Condition::Format15 => Ok(context),
         };
         let done = checked

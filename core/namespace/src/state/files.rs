@@ -2,7 +2,7 @@
 //! them, and what becomes of conflicts and of the trash.
 
 use dfs_common::conflict::{ConflictId, Divergence, Resolution};
-use dfs_common::{ChunkId, Hold, InodeId, StorageId, Timestamp, TrashId};
+use dfs_common::{ChunkId, InodeId, StorageId, Timestamp, TrashId};
 
 use super::applier::{Applier, Ask};
 use super::rows::SessionRow;
@@ -14,15 +14,6 @@ use crate::transaction::forget_orphan;
 use crate::{conflicts, data_ids, ops};
 
 impl<S: Store> Applier<'_, S> {
-    pub(super) fn hold_existing(
-        &mut self,
-        hold: Hold,
-        directory: InodeId,
-        files: &[InodeId],
-    ) -> Result<Outcome, StoreError> {
-        ops::hold_existing(&mut self.rows, hold, directory, files).map(Outcome::Held)
-    }
-
     pub(super) fn found_length(&mut self, found: &Growing, now: Timestamp) -> Result<Outcome, StoreError> {
         ops::found_length(&mut self.rows, found, now)?;
         Ok(Outcome::Done)

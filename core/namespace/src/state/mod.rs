@@ -20,6 +20,7 @@ mod export;
 mod file_keys;
 mod files;
 mod health;
+mod holds;
 mod key_servers;
 mod machine;
 mod once;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use dfs_common::actor::Actor;
 use dfs_common::{InodeId, PrincipalKind, PrincipalName, User, UserId};
 use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;
-use crate::access::actor::Actor;
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
 use crate::store::{self, Rows, StoreError, keys};

@@ -1,7 +1,7 @@
 //! Answers questions about the namespace.
 
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
-use dfs_common::{Hold, InodeId, SequenceNumber, SessionId, ValidName};
+use dfs_common::{InodeId, SequenceNumber, SessionId, ValidName};
 
 use super::machine::State;
 use super::rows::Orphan;
@@ -100,12 +100,6 @@ impl<S: Store> State<S> {
     pub fn is_answered(&self, session: SessionId, sequence: SequenceNumber) -> Result<bool, StoreError> {
         let _cache = self.cache.read();
         Ok(self.store.get(&keys::answer(session, sequence))?.is_some())
-    }
-
-    /// Whether the session still has the holds of that epoch.
-    pub fn is_held(&self, hold: Hold) -> Result<bool, StoreError> {
-        let _cache = self.cache.read();
-        is_valid(&self.store, hold)
     }
 
     /// Whether the session decides about the locks of this inode.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dfs_common::actor::{Actor, Scope};
 use dfs_common::token::TOKEN_MAX_SECONDS;
 use dfs_common::wire::members::MemberKey;
 use dfs_common::{
@@ -13,7 +14,6 @@ use super::machine::State;
 use super::people::{acting, enabled, find_user};
 use super::refusal::Refusal;
 use super::rows::{PAGE_ROWS, SessionRow};
-use crate::access::actor::{Actor, Scope};
 use crate::access::{Checker, Holder};
 use crate::name_hash::NameHash;
 use crate::obstacle::{OpError, OpResult, answer_or_obstacle};

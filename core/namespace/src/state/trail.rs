@@ -9,7 +9,6 @@ use dfs_common::{ClusterId, Error, NodeName, SessionId, Timestamp, User, UserId}
 
 use super::people::profile;
 use super::rows::{AuditRow, SessionRow};
-use crate::access;
 use crate::audit::{describe_change, describe_command, name_of};
 use crate::command::{CommandKind, Denial, Open, Outcome};
 use crate::rows::Counters;
@@ -65,7 +64,7 @@ impl Audit {
     pub(super) fn record_change(
         &mut self,
         (time, session): (Timestamp, &SessionRow),
-        user: Option<&access::actor::Actor>,
+        user: Option<&dfs_common::actor::Actor>,
         request: &ChangeRequest,
         answer: &Result<NamespaceChange, Error>,
     ) {

@@ -1,6 +1,7 @@
 //! The users of the cluster, and their sessions.
 
 use dfs_common::access::FIRST_USER;
+use dfs_common::actor::Actor;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::{
@@ -12,7 +13,6 @@ use super::people::{acting, find_user, in_effect, name_key};
 use super::refusal::Refusal;
 use super::rows::SessionRow;
 use super::tokens::{actor, drop_expired};
-use crate::access::actor::Actor;
 use crate::access::{Checker, data_rights, explain, governing};
 use crate::name_hash::NameHash;
 use crate::obstacle::{Obstacle, OpError, OpResult, answer_or_obstacle};

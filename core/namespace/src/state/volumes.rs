@@ -1,5 +1,6 @@
 //! Answers questions about volumes.
 
+use dfs_common::actor::Actor;
 use dfs_common::volume::QUOTAS_TOGETHER;
 use dfs_common::wire::meta::{ChangeRequest, Notices};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
@@ -7,7 +8,6 @@ use dfs_common::{Account, InodeId, Owner, Quota, Role, SessionId, UserId, Volume
 
 use super::machine::State;
 use crate::access::Checker;
-use crate::access::actor::Actor;
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
 use crate::rows::InodeRow;

@@ -51,6 +51,7 @@
 //! | `z` volume(8) | empty: it counts what each user and group has |
 //! | `q` volume(8) kind(4) id(4) | limits and usage of a user (kind 0) or a group (1) there |
 //! | `e` volume(8) session(8) uid(4) gid(4) | bytes by which that owner's files may grow there |
+//! | `E` volume(8) session(8) uid(4) gid(4) | inodes that an epoch may create for that owner |
 //! | `g` number(8) | a segment of the audit trail |
 //! | `r` session(8) sequence(8) | the answer to a change, so that a retry does not apply it again |
 //!
@@ -274,6 +275,20 @@ pub fn allowances(volume: VolumeId) -> (Vec<u8>, Vec<u8>) {
     (
         allowance(volume, SessionId(0), None),
         allowance(volume, SessionId(u64::MAX), None),
+    )
+}
+
+pub fn inode_allowance(volume: VolumeId, session: SessionId, owner: Owner) -> Vec<u8> {
+    let mut key = allowance(volume, session, Some(owner));
+    key[0] = b'E';
+    key
+}
+
+/// The allowances of inodes in a volume: `from..to`.
+pub fn inode_allowances(volume: VolumeId) -> (Vec<u8>, Vec<u8>) {
+    (
+        pair(b'E', u64::from(volume.0), 0),
+        pair(b'E', u64::from(volume.0), u64::MAX),
     )
 }
 

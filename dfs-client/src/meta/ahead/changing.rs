@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::meta::{MAX_CHANGES_TOGETHER, Premise};
 use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
-use dfs_common::{Hold, Result};
+use dfs_common::{ErrorCode, Hold, Result, VolumeId};
+use parking_lot::MutexGuard;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{Ahead, Entry, LOW_NUMBERS, MAX_QUEUED, Terms};
+use super::{Ahead, Entry, Inner, LOW_NUMBERS, MAX_QUEUED, Terms};
 use crate::meta::describe::describe;
 use crate::meta::held::{Outcome, Setting};
 use crate::meta::reason::Reason;
@@ -25,6 +27,8 @@ enum Attempt {
     /// Try again when this ticks. `true`: the reason is a pause, whose end is awaited only for
     /// [`PAUSE_MAX`]. A full queue is awaited until the deadline.
     Wait(watch::Receiver<u64>, bool),
+    /// Try again with this allowance.
+    NeedsInodes(InodeRequest, VolumeId),
     NotHere,
 }
 
@@ -38,9 +42,9 @@ impl Ahead {
         let mut inner = self.inner.lock();
         let epoch = inner.held.epoch();
         let other = |within: Hold| (Some(within.epoch), within.session) != (epoch, session.id());
-        if epoch.is_none() || terms.within.is_some_and(other) {
+        let Some(epoch) = epoch.filter(|_| inner.ending.is_none() && !terms.within.is_some_and(other)) else {
             return Attempt::NotHere;
-        }
+        };
         if inner.requests.is_arriving(op) {
             return Attempt::Wait(resumed, true);
         }
@@ -60,8 +64,15 @@ impl Ahead {
             opens: &opens,
         };
         let mut op = op.clone();
-        if let Some((_, key)) = op.new_key() {
-            match session.keys.for_reserved(setting.session, inner.held.next_number()) {
+        if let Some((directory, key)) = op.new_key() {
+            let volume = inner
+                .held
+                .attributes(directory)
+                .map_or(VolumeId::DEFAULT, |it| it.volume);
+            match session
+                .keys
+                .for_reserved(setting.session, volume, inner.held.next_number())
+            {
                 Ok(made) => {
                     *key = made;
                     key.data = setting
@@ -78,40 +89,78 @@ impl Ahead {
             Premise::Hold
         };
         match inner.held.change(setting, caller, &op) {
-            Outcome::NotHere => Attempt::NotHere,
             Outcome::Refused(code) => Attempt::Done(Err(code.into())),
+            Outcome::NoAllowance(directory, volume, owner) if inner.requests.may_ask_for_inodes() => {
+                let hold = Hold {
+                    session: setting.session,
+                    epoch,
+                };
+                Attempt::NeedsInodes(InodeRequest { hold, directory, owner }, volume)
+            }
+            Outcome::NotHere | Outcome::NoAllowance(..) => Attempt::NotHere,
             Outcome::NoNumbers => {
                 self.attention.notify_one();
                 Attempt::Wait(resumed, true)
             }
             Outcome::Foreseen(foreseen) => {
                 let change = foreseen.change.clone();
-                if inner.queue.len() + 1 >= MAX_CHANGES_TOGETHER {
-                    self.urgent.notify_one();
-                }
-                if inner.held.numbers_left() == LOW_NUMBERS || inner.held.is_full() {
-                    self.attention.notify_one();
-                }
-                if let Some(hold) = inner.held.epoch() {
-                    inner.queued += 1;
-                    let number = inner.queued;
-                    inner.last_changes.note(number, &op, &foreseen);
-                    let is_existing = foreseen.concerned(&op).any(|inode| inner.held.is_existing(inode));
-                    inner.changes_of_existing += u64::from(is_existing);
-                    inner.queue.push_back(Entry {
-                        caller,
-                        op,
-                        foreseen: *foreseen,
-                        premise,
-                        session: setting.session,
-                        hold,
-                        hold_lost: terms.hold_lost.clone(),
-                    });
-                }
-                drop(inner);
-                self.work.notify_one();
+                let entry = Entry {
+                    caller,
+                    op,
+                    foreseen: *foreseen,
+                    premise,
+                    session: setting.session,
+                    hold: epoch,
+                    hold_lost: terms.hold_lost.clone(),
+                };
+                self.enqueue(inner, entry);
                 Attempt::Done(Ok(change))
             }
+        }
+    }
+
+    fn enqueue(&self, mut inner: MutexGuard<'_, Inner>, entry: Entry) {
+        if inner.queue.len() + 1 >= MAX_CHANGES_TOGETHER {
+            self.urgent.notify_one();
+        }
+        if inner.held.numbers_left() == LOW_NUMBERS || inner.held.is_full() {
+            self.attention.notify_one();
+        }
+        inner.queued += 1;
+        inner.idle_recalls = 0;
+        let number = inner.queued;
+        inner.last_changes.note(number, &entry.op, &entry.foreseen);
+        inner.requests.used(&entry.op);
+        let is_existing = entry
+            .foreseen
+            .concerned(&entry.op)
+            .any(|inode| inner.held.is_existing(inode));
+        inner.changes_of_existing += u64::from(is_existing);
+        inner.queue.push_back(entry);
+        drop(inner);
+        self.work.notify_one();
+    }
+
+    /// Gets an allowance of inodes. Without one, creations are sent for a while.
+    async fn ask_for_inodes(&self, session: &Session, request: InodeRequest, volume: VolumeId, deadline: Instant) {
+        let of = (volume, request.owner);
+        let asked = async {
+            let _turn = self.asking_for_inodes.lock().await;
+            if self.inner.lock().held.has_allowance(of) {
+                return Ok(());
+            }
+            // The group must have counted what the last allowance covered.
+            self.wait_reported(deadline).await?;
+            let inodes = session.allow_inodes(request, deadline).await?;
+            let mut inner = self.inner.lock();
+            if inodes == 0 || (session.id(), inner.held.epoch()) != (request.hold.session, Some(request.hold.epoch)) {
+                return Err(ErrorCode::QuotaExceeded.into());
+            }
+            inner.held.allow(of, inodes);
+            Result::<()>::Ok(())
+        };
+        if !matches!(tokio::time::timeout_at(deadline, asked).await, Ok(Ok(()))) {
+            self.inner.lock().requests.refuse_inodes();
         }
     }
 
@@ -129,6 +178,9 @@ impl Ahead {
             match self.attempt(session, caller, op, terms) {
                 Attempt::Done(outcome) => return Some(outcome),
                 Attempt::NotHere => return None,
+                Attempt::NeedsInodes(request, volume) => {
+                    Box::pin(self.ask_for_inodes(session, request, volume, deadline)).await;
+                }
                 Attempt::Wait(mut moved, is_pause) => {
                     let until = if is_pause { deadline.min(patience) } else { deadline };
                     if tokio::time::timeout_at(until, moved.changed()).await.is_err() {

@@ -185,6 +185,11 @@ async fn send(session: &Session, entries: &[Entry]) -> Vec<Result<NamespaceChang
 const fn is_final(code: ErrorCode) -> bool {
     matches!(
         code,
-        ErrorCode::SessionExpired | ErrorCode::BadMessage | ErrorCode::Unauthorized | ErrorCode::Incompatible
+        ErrorCode::SessionExpired
+            | ErrorCode::BadMessage
+            | ErrorCode::Unauthorized
+            | ErrorCode::Incompatible
+            | ErrorCode::AccessDenied
+            | ErrorCode::NoSpace
     )
 }

@@ -10,6 +10,7 @@ use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
 
 use super::overlaps::Scope;
+use super::permissions::is_usable;
 use super::{Departed, Held};
 
 impl Held {
@@ -21,7 +22,10 @@ impl Held {
         // For these, the answer does not say everything that the table has to know.
         let is_known = !matches!(
             op,
-            NamespaceOp::Rename { .. } | NamespaceOp::Link { .. } | NamespaceOp::Mknod { .. }
+            NamespaceOp::Rename { .. }
+                | NamespaceOp::Link { .. }
+                | NamespaceOp::Mknod { .. }
+                | NamespaceOp::SetAccess { .. }
         );
         inodes.retain(|_| is_known);
         let mut concerned: Vec<Scope> = op.parents().chain(op.subject()).map(Scope::Inode).collect();
@@ -69,7 +73,7 @@ impl Held {
             // The table knows no extended attributes, and the group purges files without a name.
             let found = present
                 .iter()
-                .find(|found| found.inode == *inode && !found.has_xattrs && found.nlink > 0);
+                .find(|found| found.inode == *inode && !found.has_xattrs && found.nlink > 0 && is_usable(found));
             if self.away.remove(inode)
                 && let Some(attributes) = found
             {

@@ -106,11 +106,10 @@ impl Held {
             return Err(Outcome::NoNumbers);
         }
         let inode = self.next;
-        self.next = inode.next();
         let now = setting.now;
-        let directory = self.held_mut(parent)?;
+        let directory = self.held(parent)?;
         let inherited = inherited_by_directory(directory.mode);
-        let attributes = Attributes {
+        let mut attributes = Attributes {
             inode,
             kind: new.kind,
             mode: (new.mode & MODE_BITS) | if is_directory { inherited } else { 0 },
@@ -127,12 +126,17 @@ impl Held {
             file: file(inode),
             policy: directory.policy,
             has_xattrs: false,
-            volume: dfs_common::VolumeId::DEFAULT,
+            volume: directory.volume,
             rights: None,
         };
+        let list = self.list(parent);
+        self.add_rights(&mut attributes, list)?;
+        self.draw_inode(parent, &attributes)?;
+        self.next = inode.next();
+        let directory = self.held_mut(parent)?;
         directory.nlink += u32::from(is_directory);
         count_entries(directory, 1, now);
-        self.add(parent, name, attributes.clone());
+        self.add((parent, name), attributes.clone(), list);
         Ok(Foreseen {
             change: NamespaceChange::Entry {
                 attributes,

@@ -53,12 +53,12 @@ impl Held {
 
     /// Applies `edit`, which returns whether the change can be made here. If not, nothing changes.
     fn edit(&mut self, setting: Setting<'_>, inode: InodeId, edit: impl FnOnce(&mut Attributes) -> bool) -> Made {
-        let attributes = self.held_mut(inode)?;
-        let mut edited = attributes.clone();
+        let mut edited = self.held(inode)?.clone();
         if !edit(&mut edited) {
             return Err(Outcome::NotHere);
         }
-        attributes.clone_from(&edited);
+        self.add_rights(&mut edited, self.list(inode))?;
+        self.held_mut(inode)?.clone_from(&edited);
         let change = NamespaceChange::Entry {
             attributes: edited,
             created: false,

@@ -12,6 +12,7 @@ use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result, ValidName};
 
 use super::directory::{Existing, Known, Missing, OTHERS_MIN, Request, Target};
 use super::overlaps::Scope;
+use super::permissions::is_usable;
 use super::{Held, Place, Ticket};
 
 impl Held {
@@ -121,12 +122,13 @@ impl Held {
         let directory = found.directory.inode;
         let is_new = !self.inodes.contains_key(&directory);
         if is_new {
-            if !self.is_untouched(ticket, &Scope::Inode(directory)) {
+            if !self.is_untouched(ticket, &Scope::Inode(directory)) || !is_usable(&found.directory) {
                 return false;
             }
             self.begin_names(&found);
             // It may have been moved since it was held last.
             self.parents.remove(&directory);
+            self.set_list(directory, found.list);
             self.inodes.insert(directory, found.directory);
         }
         let mut files: BTreeMap<InodeId, Attributes> = found.files.into_iter().map(|file| (file.inode, file)).collect();
@@ -137,12 +139,13 @@ impl Held {
             let is_right = is_same && self.is_untouched(ticket, &Scope::Name(directory, name.clone()));
             if let Some(file) = files.remove(inode)
                 && is_right
+                && is_usable(&file)
                 && self.is_untouched(ticket, &Scope::Inode(*inode))
                 && !self.inodes.contains_key(inode)
             {
                 self.forget(*inode);
                 self.names_only.insert(*inode);
-                self.add(directory, name, file);
+                self.add(place, file, found.list);
                 together += 1;
             }
         }
@@ -225,7 +228,7 @@ impl Held {
         self.existing.insert(directory, existing);
     }
 
-    fn is_untouched(&self, since: Ticket, scope: &Scope) -> bool {
+    pub(super) fn is_untouched(&self, since: Ticket, scope: &Scope) -> bool {
         !self.overlaps.is_touched(since, scope) && !self.under_way.contains_key(scope)
     }
 

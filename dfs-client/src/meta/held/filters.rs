@@ -1,19 +1,20 @@
 //! Bloom filters of the names in large directories.
 //!
-//! The table forgets all names at the end of an epoch. Without a filter, a mount that fills a large
-//! directory would from then on have to ask the leader about each new name.
+//! The table forgets the names of a directory when its hold ends. Without a filter, a mount that
+//! fills a large directory would from then on have to ask the leader about each new name.
 //!
 //! Invariant: if a directory's change counter equals that of its filter, the filter has all its
 //! names. The filter counts only this mount's changes, so after any other the two differ for good.
 
+use dfs_common::wire::hold::HELD_TOGETHER;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 use dfs_common::{InodeId, ValidName};
 
 use super::Held;
 use super::name_filter::NameFilter;
 
-/// Directories with fewer names get no filter.
-const NAMES_MIN: usize = 2_048;
+/// Smaller directories get no filter: all their names will come with the next hold.
+const NAMES_MIN: usize = HELD_TOGETHER / 2;
 
 /// With more filters, the oldest is dropped.
 const FILTERS_MAX: usize = 8;
@@ -22,18 +23,24 @@ impl Held {
     /// Like [`Held::clear`], but keeps filters of large directories. The group must have accepted
     /// every change that was made here.
     pub(crate) fn end_epoch(&mut self) {
-        let mut filters = std::mem::take(&mut self.filters);
-        let large = self.names.iter();
-        let large = large.filter(|&(&directory, names)| names.len() >= NAMES_MIN && self.is_complete(directory));
-        for (directory, names) in large {
-            if let Some(attributes) = self.inodes.get(directory) {
-                filters.retain(|filter| filter.directory != *directory);
-                filters.insert(0, NameFilter::of(attributes, names.keys()));
-                filters.truncate(FILTERS_MAX);
-            }
+        let large = self.names.iter().filter(|(_, names)| names.len() >= NAMES_MIN);
+        for directory in large.map(|(&directory, _)| directory).collect::<Vec<_>>() {
+            self.keep_filter(directory);
         }
+        let filters = std::mem::take(&mut self.filters);
         self.clear();
         self.filters = filters;
+    }
+
+    /// Makes a filter of a large directory whose names are about to be forgotten.
+    pub(super) fn keep_filter(&mut self, directory: InodeId) {
+        let names = self.names.get(&directory);
+        let names = names.filter(|names| names.len() >= NAMES_MIN && self.is_complete(directory));
+        if let Some((names, attributes)) = names.zip(self.inodes.get(&directory)) {
+            self.filters.retain(|filter| filter.directory != directory);
+            self.filters.insert(0, NameFilter::of(attributes, names.keys()));
+            self.filters.truncate(FILTERS_MAX);
+        }
     }
 
     fn is_current(&self, filter: &NameFilter) -> bool {

@@ -35,6 +35,7 @@ impl World {
             parent: TOP,
             names: Vec::new(),
             is_complete: false,
+            list: dfs_common::wire::hold::ListGrant::NoList,
             files: Vec::new(),
         };
         assert!(self.held.hold_existing((epoch, ticket), &missing, found));

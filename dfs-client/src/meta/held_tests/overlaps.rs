@@ -18,24 +18,39 @@ fn an_answer_older_than_what_happened_since_does_not_count() {
     };
     let ticket = held.sending();
     held.leave(&op(5, attributes.inode, TOP, 0, 0o700), &[]);
-    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
+    held.answered(
+        (reservation.epoch, ticket),
+        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+    );
     assert!(held.attributes(attributes.inode).is_none());
     let ticket = held.sending();
     held.leave(&op(9, TOP, TOP, 0, 0), &[]);
-    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
+    held.answered(
+        (reservation.epoch, ticket),
+        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+    );
     assert!(held.attributes(attributes.inode).is_none());
     let ticket = held.sending();
-    held.answered((dfs_common::HoldEpoch(2), ticket), Some((TOP, &name(0), &attributes)));
+    held.answered(
+        (dfs_common::HoldEpoch(2), ticket),
+        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+    );
     assert!(held.attributes(attributes.inode).is_none(), "another epoch");
     // More is touched than can be remembered.
     let ticket = held.sending();
     for number in 0..10_000 {
         held.leave(&op(5, InodeId(2_000 + number), TOP, 0, 0o700), &[]);
     }
-    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
+    held.answered(
+        (reservation.epoch, ticket),
+        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+    );
     assert!(held.attributes(attributes.inode).is_none(), "too much happened");
     let ticket = held.sending();
-    held.answered((reservation.epoch, ticket), Some((TOP, &name(0), &attributes)));
+    held.answered(
+        (reservation.epoch, ticket),
+        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+    );
     assert!(held.attributes(attributes.inode).is_some());
 }
 
@@ -64,6 +79,7 @@ fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
         parent: TOP,
         names: Vec::new(),
         is_complete: true,
+        list: dfs_common::wire::hold::ListGrant::NoList,
         files: Vec::new(),
     };
     let missing = held.missing(&mkdir(directory)).unwrap();

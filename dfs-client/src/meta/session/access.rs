@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::observe::MountReport;
@@ -15,12 +16,47 @@ use crate::meta::reason::unexpected;
 impl Session {
     /// A capability for the data of a file. Only the mounts of users need them.
     pub(crate) async fn capability(&self, inode: InodeId, deadline: Instant) -> Result<Capability> {
+        self.make_known(&[inode], deadline).await?;
         let session = self.id();
         let request = MetaRequest::Capability { session, inode };
         let what = || format!("capability for inode {inode}");
         match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
             MetaResponse::Capability(capability) => Ok(capability),
             _ => Err(unexpected("a request for a capability")),
+        }
+    }
+
+    /// A capability to write to the files that this mount will create under its holds, and perhaps
+    /// to some that it has created. `None` if it does not hold this file.
+    pub(crate) async fn reserved_capability(&self, inode: InodeId, deadline: Instant) -> Option<Capability> {
+        let request = MetaRequest::ReservedCapability(self.may_grow(inode)?);
+        let what = || "capability for new files".to_owned();
+        match self.leader.ask(&request, deadline, Duration::ZERO, &what).await {
+            Ok(MetaResponse::Capability(capability)) => Some(capability),
+            _ => None,
+        }
+    }
+
+    /// The leader checks a user's requests against the inodes, so it must have their last changes.
+    pub(crate) async fn make_known(&self, inodes: &[InodeId], deadline: Instant) -> Result<()> {
+        if self.is_of_user()
+            && self
+                .ahead
+                .may_have_changed(self.ahead.overtaken(), inodes.iter().copied())
+        {
+            self.ahead.wait_reported(deadline).await?;
+        }
+        Ok(())
+    }
+
+    pub(in crate::meta) async fn allow_inodes(&self, request: InodeRequest, deadline: Instant) -> Result<u64> {
+        let what = || format!("inodes in directory {}", request.directory);
+        match self
+            .ask_leader(&MetaRequest::AllowInodes(request), deadline, Duration::ZERO, &what)
+            .await?
+        {
+            MetaResponse::Allowed(inodes) => Ok(inodes),
+            _ => Err(unexpected("a request for inodes in a volume")),
         }
     }
 
@@ -35,6 +71,8 @@ impl Session {
         if file.volume == VolumeId::DEFAULT || !self.life.borrow().recorded.lock().contains(&file.volume) {
             return Ok(());
         }
+        // The group may not know the file yet.
+        self.ahead.wait_reported(deadline).await?;
         let (session, inode) = (self.id(), file.inode);
         let request = MetaRequest::Opens { session, inode, uid };
         let what = || format!("the audit record of an open of inode {inode}");
@@ -53,6 +91,8 @@ impl Session {
     /// Sets by how much files may grow in a volume before this session reports that; see
     /// `data::draw`.
     pub(crate) async fn allow(&self, request: AllowanceRequest, deadline: Instant) -> Result<u64> {
+        // Lengths that arrive later would be taken from the new allowance.
+        self.ahead.wait_reported(deadline).await?;
         let what = || format!("room in volume {}", request.volume);
         let request = Update::Allow(request).once();
         match self.ask_leader(&request, deadline, Duration::ZERO, &what).await? {

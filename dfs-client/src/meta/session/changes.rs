@@ -4,16 +4,19 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Shown};
-use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
+use dfs_common::wire::namespace::{
+    Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
+};
 use dfs_common::{ErrorCode, Hold, HoldEpoch, Result, SessionId};
 use dfs_lease::Changed;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::{LOCKS_RECALLED, SYSTEM, Session, Turn};
-use crate::meta::ahead::{Leaving, Terms};
+use crate::meta::ahead::{End, Leaving, Terms};
 use crate::meta::describe::describe;
 use crate::meta::leader::Answer;
 use crate::meta::reason::{Reason, unexpected};
@@ -239,12 +242,12 @@ impl Session {
             leaving.sent();
             let answer = self.ask_for_change(change, deadline).await?;
             drop(turn);
-            let (outcome, present, leased) = match answer.response {
-                MetaResponse::Change(answer) => (answer.outcome, answer.parents, None),
+            let (outcome, present, list, leased) = match answer.response {
+                MetaResponse::Change(answer) => (answer.outcome, answer.parents, answer.list, None),
                 MetaResponse::Leased(LeasedAnswer::Change { answer, grant, touched }) => {
-                    (answer.outcome, answer.parents, Some((grant, touched)))
+                    (answer.outcome, answer.parents, answer.list, Some((grant, touched)))
                 }
-                MetaResponse::Failed(error) => (Err(error), Vec::new(), None),
+                MetaResponse::Failed(error) => (Err(error), Vec::new(), ListGrant::NoList, None),
                 _ => return Err(unexpected("a change")),
             };
             match outcome {
@@ -260,8 +263,9 @@ impl Session {
                     // inodes.
                     leaving.answered(&op, &change, &present);
                     if let Some(sending) = sending {
-                        sending.answered(&op, &change);
+                        sending.answered(&op, &change, list);
                     }
+                    self.stop_if_locked_out(&op, &change);
                     if let Some((grant, touched)) = &leased {
                         progress.changed(Changed {
                             change: &change,
@@ -290,27 +294,31 @@ impl Session {
         }
     }
 
-    /// Sends a change, under the same number if it has to be sent in another form.
+    /// A user's holds depend on the directories above them. The leader recalls them when others
+    /// change those, but not when the user does.
+    fn stop_if_locked_out(&self, op: &NamespaceOp, change: &NamespaceChange) {
+        if let NamespaceChange::Entry {
+            attributes,
+            created: false,
+            ..
+        } = change
+            && let Some(rights) = attributes.rights.filter(|_| attributes.kind == FileKind::Directory)
+            && (!rights.execute || matches!(op, NamespaceOp::SetAccess { .. }))
+            && let Some(epoch) = self.ahead.renewable()
+        {
+            self.ahead.stop(epoch, End::Recalled);
+        }
+    }
+
     async fn ask_for_change(&self, change: ChangeRequest, deadline: Instant) -> Result<Answer> {
-        let what = describe(&change.op);
-        let ask = async |request: &MetaRequest| {
-            self.leader
-                .ask_noting_repeats(request, deadline, Duration::ZERO, &|| what.clone())
-                .await
+        let op = change.op.clone();
+        let request = if self.leases.is_on() {
+            MetaRequest::Leased(LeasedRequest::Change(change))
+        } else {
+            MetaRequest::Change(change)
         };
-        if !self.leases.is_on() {
-            return ask(&MetaRequest::Change(change)).await;
-        }
-        let leased = ask(&MetaRequest::Leased(LeasedRequest::Change(change.clone()))).await?;
-        if !matches!(&leased.response, MetaResponse::Failed(error) if error.code == ErrorCode::BadMessage) {
-            return Ok(leased);
-        }
-        // This leader is of a version without leases.
-        self.leases.clear();
-        let plain = ask(&MetaRequest::Change(change)).await?;
-        Ok(Answer {
-            repeated: plain.repeated || leased.repeated,
-            ..plain
-        })
+        self.leader
+            .ask_noting_repeats(&request, deadline, Duration::ZERO, &|| describe(&op))
+            .await
     }
 }

@@ -31,7 +31,12 @@ impl Session {
     pub(crate) async fn prepare_keys(&self, directory: InodeId, deadline: Instant) -> Result<()> {
         loop {
             let session = self.id();
-            match self.keys.prepare(self.keys.claim(session, directory), deadline).await {
+            let claim = self.keys.claim(session, directory);
+            if !self.keys.is_prepared(claim) {
+                // The key service asks the group about the directory.
+                self.wait_reported(deadline).await?;
+            }
+            match self.keys.prepare(claim, deadline).await {
                 Err(error) if error.code == ErrorCode::SessionExpired => self.renewed(session, deadline).await?,
                 outcome => return outcome,
             }

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{MetaResponse, Update};
-use dfs_common::{InodeId, MappedHost, Result, SessionId, VolumeId};
+use dfs_common::{InodeId, MappedHost, Result, SessionId, UserId, VolumeId};
 use dfs_net::wall_clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -22,6 +22,8 @@ pub(crate) struct Introduction {
     /// Host and mount point, for people.
     pub(crate) label: String,
     pub(crate) token: Option<String>,
+    /// Whose certificate it has. `None`: a host's or an administrator's.
+    pub(crate) user: Option<UserId>,
 }
 
 /// One session, from its opening to its expiry.

@@ -172,7 +172,6 @@ impl Session {
                 reads.first().map_or(0, |read| read.subject().get())
             )
         };
-        let all = reads.to_vec();
         let unknown = self.ahead.asking();
         if self.leases.is_on() {
             // During a pause the answer is not cached: held inodes may change right after the
@@ -180,7 +179,7 @@ impl Session {
             let asking = (!self.ahead.is_paused()).then(|| self.leases.asking());
             let request = MetaRequest::Leased(LeasedRequest::Read {
                 session,
-                reads: all.clone(),
+                reads: reads.to_vec(),
             });
             match self.leader.ask(&request, deadline, Duration::ZERO, &what).await {
                 Ok(MetaResponse::Leased(LeasedAnswer::Read { mut answers, grant })) => {
@@ -200,14 +199,11 @@ impl Session {
                     return Ok(Some(answers));
                 }
                 Ok(_) => return Err(unexpected("a read")),
-                // This leader is of a version without leases.
-                Err(error) if error.code == ErrorCode::BadMessage => self.leases.clear(),
                 Err(error) => return Err(error),
             }
         }
-        let mut all = all;
-        all.truncate(asked);
-        let request = MetaRequest::Read { session, reads: all };
+        let reads = reads[..asked].to_vec();
+        let request = MetaRequest::Read { session, reads };
         match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
             MetaResponse::Read(answers) => {
                 let is_current = !is_outdated(&answers);

@@ -29,6 +29,7 @@ pub mod program;
 pub mod run;
 pub mod shrink;
 pub mod storage;
+pub mod tenant;
 pub mod wire;
 
 pub fn from_environment(name: &str, default: u64) -> u64 {

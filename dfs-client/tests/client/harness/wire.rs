@@ -8,7 +8,7 @@ use dfs_client::{Reply, Transport};
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{Error, ErrorCode, MetaId, Result, StorageId};
+use dfs_common::{Error, ErrorCode, MetaId, NodeName, Result, StorageId};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -57,6 +57,7 @@ struct Gate {
 /// See the module.
 pub struct Wire {
     cluster: Arc<Cluster>,
+    peer: NodeName,
     gate: Mutex<Gate>,
     /// Set when the mount is killed: whether its requests in flight still arrive.
     fate: watch::Sender<Option<bool>>,
@@ -80,9 +81,14 @@ struct Fate {
 
 impl Wire {
     pub fn new(cluster: &Arc<Cluster>, seed: u64) -> Arc<Self> {
+        Self::of(HOST, cluster, seed)
+    }
+
+    pub fn of(peer: NodeName, cluster: &Arc<Cluster>, seed: u64) -> Arc<Self> {
         let now = Instant::now();
         Arc::new(Self {
             cluster: Arc::clone(cluster),
+            peer,
             gate: Mutex::new(Gate {
                 dice: Dice::new(seed),
                 dead: false,
@@ -253,10 +259,10 @@ impl Transport for End {
             request,
             MetaRequest::Change(_) | MetaRequest::Changes(_) | MetaRequest::Leased(LeasedRequest::Change(_))
         );
-        let (cluster, request) = (Arc::clone(&self.0.cluster), request.clone());
+        let (cluster, peer, request) = (Arc::clone(&self.0.cluster), self.0.peer, request.clone());
         let answer = self
             .0
-            .transmit(To::Group, changes, async move { cluster.meta(HOST, request).await });
+            .transmit(To::Group, changes, async move { cluster.meta(peer, request).await });
         Box::pin(async move { answer.await.unwrap_or_else(|_| Err(ErrorCode::Unreachable.into())) })
     }
 

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use super::history::{History, Moment, NOTHING, Recorded};
 use super::plan::{Action, CELLS, Call, FILES, Object};
 use crate::harness::cluster::Cluster;
+use crate::harness::tenant::OWN_UID;
 
 const ROOT: Caller = Caller { uid: 0, gid: 0 };
 
@@ -46,8 +47,8 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub async fn make(client: &Client) -> Result<Self> {
-        let directory = client.mkdir(ROOT, InodeId::ROOT, &name("shared", 0), 0o777).await?;
+    pub async fn make(client: &Client, top: InodeId) -> Result<Self> {
+        let directory = client.mkdir(ROOT, top, &name("shared", 0), 0o777).await?;
         let (directory, mut files) = (directory.inode, Vec::new());
         for number in 0..=FILES {
             let name = name("file", number);
@@ -169,7 +170,10 @@ impl Process {
                 let bytes = client.read(handle, offset, RECORD_BYTES as u32).await?;
                 Ok(value_of(&bytes).unwrap_or(u32::MAX))
             }
-            Object::Owner { file } => Ok(client.attributes(self.shared.files[file]).await?.uid),
+            Object::Owner { file } => match client.attributes(self.shared.files[file]).await?.uid {
+                OWN_UID => Ok(NOTHING),
+                uid => Ok(uid),
+            },
             Object::Name(number) if action == Action::List => {
                 let (names, _) = client.read_names(directory, 0, 1_000).await?;
                 Ok(names.iter().any(|entry| entry.name == name("name", number)).into())
@@ -219,7 +223,12 @@ impl Process {
             }
             (Object::Name(number), _) => {
                 let (owner, from, to) = (Caller { uid: value, gid: 0 }, draft(value), name("name", number));
-                client.mknod(owner, directory, &from, FileKind::Fifo, 0o644, 0).await?;
+                // A mount makes symlinks under its hold, and sends every `mknod`.
+                if value.is_multiple_of(4) {
+                    client.mknod(owner, directory, &from, FileKind::Fifo, 0o644, 0).await?;
+                } else {
+                    client.symlink(owner, directory, &from, b"target").await?;
+                }
                 client
                     .rename(ROOT, directory, &from, directory, &to, RenameMode::Replace)
                     .await?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dfs_client::Client;
+use dfs_common::VolumeLimits;
 use dfs_common::wire::lease::LEASE_OVER_MS;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
@@ -16,8 +17,7 @@ use super::plan::{Fault, FaultKind, Plan};
 use super::process::{Process, Shared};
 use crate::harness::cluster::{Cluster, Servers};
 use crate::harness::dice::Dice;
-use crate::harness::group::HOST;
-use crate::harness::run::options;
+use crate::harness::tenant::Tenant;
 
 /// Steps grow up to this length while nothing is sent. Machines are at most one step apart, which
 /// is far less than the margin of a lease.
@@ -54,6 +54,7 @@ struct World {
     now_ms: u64,
     step_ms: u64,
     dice: Dice,
+    tenant: Tenant,
     servers: Machine,
     cluster: Arc<Cluster>,
     mounts: Vec<Mount>,
@@ -78,6 +79,7 @@ pub fn run(plan: &Plan, log: Log) -> Outcome {
         now_ms: 0,
         step_ms: 1,
         dice: Dice::new(plan.seed),
+        tenant: Tenant::of(plan.seed),
         cluster: servers.within(|| Cluster::start(plan.seed, Servers::NEW, log == Log::On)),
         servers,
         mounts: Vec::new(),
@@ -103,12 +105,17 @@ pub fn run(plan: &Plan, log: Log) -> Outcome {
 
 impl World {
     fn simulate(&mut self, plan: &Plan) -> Result<(), Violation> {
+        let limits = VolumeLimits {
+            bytes: Some(1 << 30),
+            inodes: Some(1_000),
+        };
+        let top = self.servers.within(|| self.tenant.set_up(&self.cluster, limits));
         for mount in &plan.mounts {
             self.mount(mount.rate_percent)?;
         }
         // The first mount begins with a hold on everything.
         let first = self.mounts[0].client.clone().unwrap();
-        let shared = self.complete(0, async move { Shared::make(&first).await.unwrap() })?;
+        let shared = self.complete(0, async move { Shared::make(&first, top).await.unwrap() })?;
         let later = |fault: &Fault| Fault {
             at_ms: fault.at_ms + self.now_ms,
             ..*fault
@@ -148,7 +155,7 @@ impl World {
             is_paused: false,
             processes: Vec::new(),
         });
-        let connect = Client::connect_over(options(label(mount)), Arc::new(Socket { mount, outbox }));
+        let connect = Client::connect_over(self.tenant.options(label(mount)), Arc::new(Socket { mount, outbox }));
         self.mounts[mount].client = Some(self.complete(mount, connect)?.unwrap());
         Ok(mount)
     }
@@ -294,6 +301,7 @@ impl World {
 
     fn deliver(&mut self, Message { mount, content }: Message) {
         let (cluster, outbox) = (Arc::clone(&self.cluster), self.outbox.clone());
+        let peer = self.tenant.name();
         match content {
             Content::ToGroup(..) if !self.has_leader => {}
             Content::ToGroup(request, caller) => {
@@ -303,7 +311,7 @@ impl World {
                     .most_at_leader
                     .max(self.at_leader.len() / self.mounts.len());
                 self.at_leader.push(self.servers.spawn(async move {
-                    let answer = cluster.meta(HOST, *request).await;
+                    let answer = cluster.meta(peer, *request).await;
                     outbox.send(mount, Content::FromGroup(Box::new(move || drop(caller.send(answer)))));
                 }));
             }

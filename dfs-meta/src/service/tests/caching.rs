@@ -34,6 +34,7 @@ impl<'a> Mount<'a> {
             wait_ms,
             writing: Vec::new(),
             last_grant: dfs_common::wire::lease::GrantOrder::default(),
+            holds: None,
         };
         match self.world.call(CLIENT, MetaRequest::Recalls(question)).await {
             MetaResponse::Recalls(recalls) => recalls,

@@ -253,9 +253,9 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         ("evict it", Update::EvictSession(host).once()),
         ("end its holds", MetaRequest::Release(hold)),
         (
-            "reserve numbers",
+            "reserve numbers in a host's session",
             MetaRequest::Reserve {
-                session: mine,
+                session: host,
                 known: InodeId(0),
             },
         ),
@@ -531,7 +531,7 @@ fn hosts_use_only_sessions_of_their_own() {
             ErrorCode::Unauthorized,
         ),
         (MetaRequest::Release(hold), ErrorCode::Unauthorized),
-        (MetaRequest::Wanted { hold, wait_ms: 0 }, ErrorCode::Unauthorized),
+        (MetaRequest::ReservedCapability(hold), ErrorCode::Unauthorized),
         (MetaRequest::CloseSession { session: others }, ErrorCode::Unauthorized),
     ] {
         assert_eq!(it.meta(&request), Err(code), "{request:?}");

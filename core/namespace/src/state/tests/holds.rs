@@ -82,7 +82,14 @@ fn what_a_session_holds_is_nobody_elses_until_its_epoch_ends() {
     };
     for read in [look.clone(), list] {
         let answer = bench.state.read(other, std::slice::from_ref(&read), StatFs::default());
-        assert_eq!(answer.unwrap_err(), Obstacle::Held(hold), "{read:?}");
+        assert_eq!(
+            answer.unwrap_err(),
+            Obstacle::Held {
+                inode: reserved.first,
+                hold
+            },
+            "{read:?}"
+        );
         assert!(bench.state.read(holder, &[read], StatFs::default()).is_ok());
     }
     bench.session = other;
@@ -96,12 +103,21 @@ fn what_a_session_holds_is_nobody_elses_until_its_epoch_ends() {
     for request in [unlink, chmod.clone()] {
         assert_eq!(
             bench.submit(CommandKind::Change(request)),
-            Outcome::Obstructed(Obstacle::Held(hold))
+            Outcome::Obstructed(Obstacle::Held {
+                inode: reserved.first,
+                hold
+            })
         );
     }
     // Of several changes, those before the obstructed one are applied, and only once.
     let several = CommandKind::Changes(vec![fine, chmod]);
-    assert_eq!(bench.submit(several.clone()), Outcome::Obstructed(Obstacle::Held(hold)));
+    assert_eq!(
+        bench.submit(several.clone()),
+        Outcome::Obstructed(Obstacle::Held {
+            inode: reserved.first,
+            hold
+        })
+    );
 
     assert_eq!(
         bench.submit(CommandKind::Release(hold)),
@@ -171,7 +187,7 @@ fn what_was_left_growing_is_not_looked_at_before_its_length_is_found() {
     };
     // The holder knows the length. For others, the hold is the first obstacle.
     assert!(look(&bench, holder).is_ok());
-    assert_eq!(look(&bench, other).unwrap_err(), Obstacle::Held(hold));
+    assert_eq!(look(&bench, other).unwrap_err(), Obstacle::Held { inode, hold });
 
     // The hold has ended, so its former holder knows no more than anybody else.
     bench.submit(CommandKind::Release(hold));
@@ -301,7 +317,11 @@ fn existing_inodes_are_held_if_their_attributes_say_everything() {
         let read = [NamespaceRead::GetAttributes { inode }];
         bench.state.read(other, &read, StatFs::default()).err()
     };
-    for (inode, obstacle) in [(directory, Some(Obstacle::Held(hold))), (tagged, None), (full, None)] {
+    for (inode, obstacle) in [
+        (directory, Some(Obstacle::Held { inode: directory, hold })),
+        (tagged, None),
+        (full, None),
+    ] {
         assert_eq!(look(&bench, inode), obstacle, "{inode}");
     }
     // Nobody else can hold it meanwhile.

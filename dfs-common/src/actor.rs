@@ -1,23 +1,30 @@
 //! Who acts in a session of a user.
 
-use dfs_common::wire::namespace::Caller;
-use dfs_common::{HostMap, InodeId, Permissions, PrincipalName, Token, User};
+use serde::{Deserialize, Serialize};
+
+use crate::access::PrincipalName;
+use crate::access::{Permissions, User};
+use crate::id::InodeId;
+use crate::id_map::HostMap;
+use crate::token::Token;
+use crate::wire::namespace::Caller;
 
 /// In whose name a session acts, and how far.
-#[derive(Clone, Debug)]
-pub(crate) struct Actor {
-    pub(crate) user: User,
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Actor {
+    pub user: User,
     /// Who asks: the user, or the holder of the user's token.
-    pub(crate) asker: PrincipalName,
+    pub asker: PrincipalName,
     /// Of its token, if it has one.
-    pub(crate) scope: Option<Scope>,
+    pub scope: Option<Scope>,
     /// Of a mapped host. It may do what any user in the map may do; its kernel tells them apart.
-    pub(crate) map: Option<HostMap>,
+    pub map: Option<HostMap>,
 }
 
 impl Actor {
     /// A caller that the host has squashed gets none of the rights of the mapped users.
-    pub(crate) fn for_caller(mut self, stated: Caller) -> Self {
+    #[must_use]
+    pub fn for_caller(mut self, stated: Caller) -> Self {
         if let Some(map) = self.map.as_mut().filter(|_| stated.uid == self.user.uid) {
             *map = HostMap::default();
         }
@@ -25,7 +32,7 @@ impl Actor {
     }
 
     /// The owner of what it creates. What the machine states counts only within the map.
-    pub(crate) fn caller(&self, stated: Caller) -> Caller {
+    pub fn caller(&self, stated: Caller) -> Caller {
         Caller {
             uid: if self.is(stated.uid) { stated.uid } else { self.user.uid },
             gid: match &self.map {
@@ -35,31 +42,31 @@ impl Actor {
         }
     }
 
-    pub(crate) fn is(&self, uid: u32) -> bool {
+    pub fn is(&self, uid: u32) -> bool {
         uid == self.user.uid || self.map.as_ref().is_some_and(|map| map.uids.covers(uid))
     }
 
-    pub(crate) fn is_in(&self, gid: u32) -> bool {
+    pub fn is_in(&self, gid: u32) -> bool {
         self.user.is_in(gid) || self.map.as_ref().is_some_and(|map| map.gids.covers(gid))
     }
 
     /// Whether it speaks for more than one user.
-    pub(crate) fn is_many(&self) -> bool {
+    pub fn is_many(&self) -> bool {
         self.map.as_ref().is_some_and(|map| !map.uids.0.is_empty())
     }
 
     /// Whether this is the granted root of a mapped host.
-    pub(crate) fn is_root(&self, uid: u32) -> bool {
+    pub fn is_root(&self, uid: u32) -> bool {
         self.map.as_ref().and_then(|map| map.uids.to_cluster(0)) == Some(uid)
     }
 
     /// Whether this caller on a mapped host is neither that owner nor the host's granted root.
-    pub(crate) fn is_neighbour(&self, caller: Caller, owner: u32) -> bool {
+    pub fn is_neighbour(&self, caller: Caller, owner: u32) -> bool {
         self.is_many() && self.is(owner) && caller.uid != owner && !self.is_root(caller.uid)
     }
 
     /// Whether it has the powers of root over the files of this owner.
-    pub(crate) fn is_root_for(&self, uid: u32) -> bool {
+    pub fn is_root_for(&self, uid: u32) -> bool {
         self.is(uid) && self.map.as_ref().is_some_and(HostMap::has_root)
     }
 }
@@ -76,10 +83,10 @@ impl From<User> for Actor {
 }
 
 /// What a token covers.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Scope {
-    pub(crate) directory: InodeId,
-    pub(crate) permissions: Permissions,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scope {
+    pub directory: InodeId,
+    pub permissions: Permissions,
 }
 
 impl From<Token> for Scope {

@@ -1,0 +1,80 @@
+//! What the rules of access read. The group reads its rows, and a mount the inodes that it holds.
+
+use dfs_common::access::Reason;
+use dfs_common::{AccessList, InodeId, Permissions, SessionId, TrashId, User, ValidName};
+
+use crate::name_hash::NameHash;
+use crate::obstacle::OpResult;
+use crate::rows::{InodeRow, TrashRow, XattrRow};
+use crate::store::{self, Rows, StoreError, keys};
+use crate::transaction::{need_directory, need_inode, probe};
+
+pub(crate) trait View {
+    /// The inode as the session may see it. If another session holds it, that is an obstacle: that
+    /// session may have changed the permissions without reporting it yet.
+    fn inode(&self, inode: InodeId) -> OpResult<InodeRow>;
+
+    /// The inode as it is recorded, whoever holds it.
+    fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>>;
+
+    fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>>;
+
+    fn xattr(&self, inode: InodeId, name: &[u8]) -> OpResult<Option<XattrRow>>;
+
+    /// What the access list that governs the inode grants.
+    fn granted(&self, row: &InodeRow, user: &User) -> OpResult<(Permissions, Reason)>;
+
+    fn trash(&self, id: TrashId) -> OpResult<Option<TrashRow>>;
+}
+
+/// Rows of one version, for one session.
+pub(crate) struct Stored<'a, R: Rows + ?Sized> {
+    pub(super) rows: &'a R,
+    pub(super) hasher: &'a dyn NameHash,
+    pub(super) session: SessionId,
+}
+
+impl<R: Rows + ?Sized> View for Stored<'_, R> {
+    fn inode(&self, inode: InodeId) -> OpResult<InodeRow> {
+        need_inode(self.rows, self.session, inode)
+    }
+
+    fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>> {
+        Ok(InodeRow::get(self.rows, inode)?)
+    }
+
+    fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>> {
+        need_directory(self.rows, self.session, parent)?;
+        let (found, _) = probe(self.rows, self.hasher, parent, name)?;
+        Ok(found.map(|found| found.entry.inode))
+    }
+
+    fn xattr(&self, inode: InodeId, name: &[u8]) -> OpResult<Option<XattrRow>> {
+        Ok(store::get(
+            self.rows,
+            &keys::xattr(inode, &self.hasher.hash(inode, name)),
+        )?)
+    }
+
+    fn granted(&self, row: &InodeRow, user: &User) -> OpResult<(Permissions, Reason)> {
+        Ok(match governing(self.rows, row)? {
+            Some((_, list)) => list.decide(user),
+            None => (Permissions::ALL, Reason::NoList),
+        })
+    }
+
+    fn trash(&self, id: TrashId) -> OpResult<Option<TrashRow>> {
+        Ok(store::get(self.rows, &keys::trash(id))?)
+    }
+}
+
+/// The access list that governs an inode, and the inode that it belongs to.
+pub(crate) fn governing<R: Rows + ?Sized>(
+    rows: &R,
+    row: &InodeRow,
+) -> Result<Option<(InodeId, AccessList)>, StoreError> {
+    let Some(guard) = row.guard else { return Ok(None) };
+    let list: Option<AccessList> = store::get(rows, &keys::access(guard))?;
+    list.map(|list| Some((guard, list)))
+        .ok_or_else(|| StoreError::Broken(format!("the access list of inode {guard} is gone")))
+}
