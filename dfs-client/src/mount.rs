@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use dfs_common::planted::{self, Bug};
-use dfs_common::wire::callback::FileUse;
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ChainId, FileHandleId, InodeId, Level, Result, SessionId};
 use dfs_crypto::nonce::NonceSource;
@@ -15,8 +13,9 @@ use dfs_file::background::Background;
 use dfs_file::budget::Budget;
 use dfs_file::errseq::Seen;
 use dfs_file::kernel_pages::KernelPages;
+use dfs_file::opens::ClosedFile;
 use dfs_file::state::FileCore;
-use dfs_file::unsynced::{Durable, Unsynced, UnsyncedWrites};
+use dfs_file::unsynced::{Durable, UnsyncedWrites};
 use lru::LruCache;
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, Semaphore, watch};
@@ -99,13 +98,9 @@ impl Files {
 
 /// What is remembered of a file that nobody has open.
 struct Closed {
-    own_change: Option<u64>,
+    file: ClosedFile,
     /// The level at which it was written.
     level: Level,
-    unsynced: Unsynced,
-    /// Whether everything that others wrote to it is durable.
-    foreign_durable: bool,
-    elsewhere: FileUse,
 }
 
 /// The errors that were reported through a handle: late writes that failed, and changes that the
@@ -146,8 +141,7 @@ pub(crate) struct Handle {
 impl Handle {
     fn note_use(&self) {
         if let Some(change) = self.voids.lock().take() {
-            let mut inner = self.file.inner.lock();
-            inner.own_change = inner.own_change.max(Some(change));
+            self.file.inner.lock().note_pages_dropped(change);
         }
     }
 }
@@ -169,14 +163,16 @@ impl Files {
     /// The unsynced writes on a chain of files that nobody has open.
     pub(crate) fn closed_on(&self, chain: ChainId) -> Vec<UnsyncedWrites> {
         let closed = self.closed.iter();
-        closed.filter_map(|(_, closed)| closed.unsynced.on(chain)).collect()
+        closed
+            .filter_map(|(_, closed)| closed.file.unsynced.on(chain))
+            .collect()
     }
 
     /// Records that the writes of such files are durable, up to these numbers.
     pub(crate) fn drop_synced_of_closed(&mut self, durable: impl Fn(Level, ChainId) -> Durable) {
         for (_, closed) in &mut self.closed {
             let level = closed.level;
-            closed.unsynced.drop_durable(|chain| durable(level, chain));
+            closed.file.unsynced.drop_durable(|chain| durable(level, chain));
         }
     }
 }
@@ -288,21 +284,13 @@ impl Mount {
         let file = if let Some(file) = known {
             file
         } else {
-            let closed = files.closed.pop(&inode);
-            let own_change = closed.as_ref().and_then(|closed| closed.own_change);
+            let closed = files.closed.pop(&inode).map(|closed| closed.file);
             let newest = files.newer_than(attributes, session).unwrap_or(attributes);
-            let mut inner = FileCore::new(newest.clone(), &data.layout, own_change);
-            inner.watch.length_as_of = inner.history(session).others;
-            inner.watch.checked_as_of = self.lapses.load(Ordering::Acquire);
-            if let Some(closed) = closed {
-                // The write lease may have outlived the close.
-                inner.readers.granted(closed.elsewhere);
-                inner.unsynced = closed.unsynced;
-                inner.unvouched = u64::from(!closed.foreign_durable);
-            }
+            let lapses = self.lapses.load(Ordering::Acquire);
+            let mut inner = FileCore::resume(newest.clone(), &data.layout, closed, session, lapses);
             if let Some(earlier) = earlier {
                 let mut before = earlier.inner.lock();
-                if before.errors.total() > 0 || !before.is_committed() {
+                if before.errors().total() > 0 || !before.is_committed() {
                     self.kernel_pages.forget(inode, u64::MAX);
                 }
                 inner.inherit(&mut before, earlier.session);
@@ -330,17 +318,11 @@ impl Mount {
             file
         };
         let mut inner = file.inner.lock();
-        inner.opens += 1;
-        inner.learn(attributes);
-        let keep = inner.own_change == Some(attributes.change) || planted::is(Bug::PagesKept);
-        if is_new && keep {
-            let others = inner.history(session).others;
-            inner.watch.give();
-            inner.watch.note_age(others);
-        }
-        if is_new && !keep {
-            inner.note_foreign();
-        }
+        let keep = if is_new {
+            inner.open_first(attributes, session)
+        } else {
+            inner.open_again(attributes)
+        };
         drop(inner);
         Ok((file, keep))
     }
@@ -348,7 +330,7 @@ impl Mount {
     /// Counts as an opener of the file until the result is dropped.
     pub(crate) fn using(self: &Arc<Self>, file: &Arc<FileState>) -> User {
         self.session.hold_new(file.inode);
-        file.inner.lock().opens += 1;
+        file.inner.lock().add_opener();
         User {
             mount: Arc::clone(self),
             file: Arc::clone(file),
@@ -357,7 +339,7 @@ impl Mount {
 
     /// Removes an opener. If it was the last, the remaining work is done in the background.
     pub(crate) fn close(self: &Arc<Self>, file: &Arc<FileState>) {
-        if !self.detach(file) && file.inner.lock().opens == 0 {
+        if !self.detach(file) && file.inner.lock().is_closed() {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             tokio::spawn(async move { mount.finish(&file).await });
         }
@@ -366,11 +348,7 @@ impl Mount {
     /// Removes an opener. Returns `true` if it was the last and no work is left, so that the state
     /// is gone.
     pub(crate) fn detach(&self, file: &Arc<FileState>) -> bool {
-        let last = {
-            let mut inner = file.inner.lock();
-            inner.opens = inner.opens.saturating_sub(1);
-            inner.opens == 0
-        };
+        let last = file.inner.lock().remove_opener();
         self.session.let_go(file.inode);
         last && self.forget_if_idle(file)
     }
@@ -379,7 +357,7 @@ impl Mount {
     pub(crate) fn forget_if_idle(&self, file: &Arc<FileState>) -> bool {
         let mut files = self.files.lock();
         let mut inner = file.inner.lock();
-        if inner.opens > 0 || !inner.is_quiet() {
+        if !inner.is_closed() || !inner.is_quiet() {
             return false;
         }
         if files
@@ -388,23 +366,16 @@ impl Mount {
             .is_some_and(|known| Arc::ptr_eq(known, file))
         {
             files.open.remove(&file.inode);
-            if inner.errors.total() > 0 {
+            if inner.errors().total() > 0 {
                 self.kernel_pages.forget(file.inode, u64::MAX);
             }
-            for (chain, number) in inner.kept.drop_unsynced() {
-                inner.unsynced.gap(chain, number);
-            }
             let closed = Closed {
-                own_change: inner.own_change,
+                file: inner.retire(),
                 level: file.write_level,
-                elsewhere: inner.readers.file_use(),
-                foreign_durable: inner.foreign_unsynced().is_none(),
-                unsynced: std::mem::take(&mut inner.unsynced),
             };
             files.closed.put(file.inode, closed);
-            if inner.pending_number > 0 {
-                let last = (file.session, inner.attributes.clone());
-                files.just_written.put(file.inode, last);
+            if let Some(last) = inner.written() {
+                files.just_written.put(file.inode, (file.session, last.clone()));
             }
         }
         true
@@ -420,17 +391,13 @@ impl Mount {
         }
         files.just_written.clear();
         for (_, closed) in &mut files.closed {
-            closed.own_change = None;
+            closed.file.doubt_pages();
         }
         for handle in files.handles.values() {
             *handle.voids.lock() = None;
         }
         for file in files.open.values() {
-            let mut inner = file.inner.lock();
-            // Whatever the group reports next is accepted.
-            inner.attributes.change = 0;
-            inner.own_change = None;
-            inner.note_foreign();
+            file.inner.lock().forget_foreseen();
         }
     }
 
@@ -446,9 +413,9 @@ impl Mount {
     }
 
     pub(crate) fn new_handle(&self, file: Arc<FileState>, mode: OpenMode, voids: Option<u64>) -> Arc<Handle> {
-        file.inner.lock().watch.is_mappable |= mode.read && mode.write;
+        file.inner.lock().watch_mut().is_mappable |= mode.read && mode.write;
         let reported = Reported {
-            late: file.inner.lock().errors.sample(),
+            late: file.inner.lock().errors().sample(),
             refused: self.session.open_handle(file.inode),
         };
         Arc::new(Handle {

@@ -155,10 +155,7 @@ impl FileCore {
     /// Takes over from the state of an earlier session, which has expired. This state now has to
     /// sync the earlier writes. What can no longer be committed becomes an error.
     pub fn inherit(&mut self, earlier: &mut Self, session: SessionId) {
-        for (chain, number) in earlier.kept.drop_unsynced() {
-            earlier.unsynced.gap(chain, number);
-        }
-        self.unsynced = std::mem::take(&mut earlier.unsynced);
+        self.unsynced = earlier.retire().unsynced;
         // The kernel's pages outlive the session.
         self.watch.give();
         self.watch.note_age(0);

@@ -14,7 +14,7 @@ const GROWING_AGE_MS: u64 = 1_000;
 impl FileCore {
     /// The growth that the group should know of after this commit. `holds` is this mount's hold of
     /// the file, if it has one.
-    pub fn growing_after(&mut self, reason: CommitReason, holds: Option<Hold>) -> Option<GrowingFile> {
+    pub(crate) fn growing_after(&mut self, reason: CommitReason, holds: Option<Hold>) -> Option<GrowingFile> {
         let hold = holds?;
         let known = self.growing.filter(|growing| growing.hold == hold);
         match reason {
@@ -34,7 +34,7 @@ impl FileCore {
 
     /// The commit that only says that the file has stopped growing, if there is nothing else to
     /// commit. Its number is 0, which no pending commit has.
-    pub fn final_commit(&self, reason: CommitReason) -> Option<(WriteCommit, u64)> {
+    pub(crate) fn final_commit(&self, reason: CommitReason) -> Option<(WriteCommit, u64)> {
         let bare = WriteCommit {
             extend_to_bytes: None,
             mtime: None,
@@ -48,7 +48,7 @@ impl FileCore {
 
     /// A commit that ended this growth has failed, or may have taken effect. In either case the
     /// growth must be announced again.
-    pub fn doubt_growing(&mut self, was: GrowingFile) {
+    pub(crate) fn doubt_growing(&mut self, was: GrowingFile) {
         self.growing.get_or_insert(GrowingFile {
             since: 0,
             confirmed: false,
@@ -137,7 +137,7 @@ impl FileCore {
     }
 
     /// A command has set length and time. Anything else that is pending stays.
-    pub fn length_reported(&mut self) {
+    pub(crate) fn length_reported(&mut self) {
         if self.deferred_atime.is_none() && self.kept.uncommitted_end() == 0 {
             self.pending = None;
         } else if let Some(pending) = &mut self.pending {
@@ -147,7 +147,7 @@ impl FileCore {
     }
 
     /// `utimes` has set this mtime. Earlier writes that are still in flight must not overwrite it.
-    pub fn set_mtime(&mut self, mtime: Timestamp) {
+    pub(crate) fn set_mtime(&mut self, mtime: Timestamp) {
         self.last_write = mtime;
         if let Some(pending) = &mut self.pending {
             pending.mtime = mtime;
@@ -155,7 +155,7 @@ impl FileCore {
     }
 
     /// Adds something that was done at `since_ms` to the pending commit.
-    pub fn note_pending(&mut self, since_ms: u64) {
+    pub(crate) fn note_pending(&mut self, since_ms: u64) {
         self.pending_number += 1;
         let before = self.pending;
         self.pending = Some(PendingCommit {
@@ -179,7 +179,7 @@ impl FileCore {
     }
 
     /// The pending commit as part of a command, and its number.
-    pub fn commit(&self, lengths: Lengths) -> Option<(WriteCommit, u64)> {
+    pub(crate) fn commit(&self, lengths: Lengths) -> Option<(WriteCommit, u64)> {
         let end = self.kept.uncommitted_end();
         let (mtime, number) = match self.pending {
             Some(pending) => (pending.mtime, pending.number),
@@ -199,8 +199,25 @@ impl FileCore {
         Some((commit, number))
     }
 
+    /// The file was removed, so the group has no length to find.
+    pub const fn end_growth(&mut self) {
+        self.growing = None;
+    }
+
+    /// Gives up a commit that keeps failing after the last close.
+    pub fn abandon_commit(&mut self) {
+        self.pending = None;
+        self.forget_unreported();
+    }
+
+    pub(crate) fn forget_unreported(&mut self) {
+        self.kept.forget_lengths(u64::MAX);
+        self.deferred_atime = None;
+        self.growing = None;
+    }
+
     /// A commit that began at `began_ms` has succeeded, and has covered everything up to `number`.
-    pub fn commit_done(&mut self, number: u64, began_ms: u64) {
+    pub(crate) fn commit_done(&mut self, number: u64, began_ms: u64) {
         match &mut self.pending {
             Some(pending) if pending.number == number => {
                 self.pending = None;

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use dfs_common::wire::namespace::Attributes;
 use dfs_common::{CutEpoch, CutsSince, LastCuts};
 
 use super::acknowledged::Entry;
@@ -58,6 +59,30 @@ impl FileCore {
     /// has not ended may have.
     pub fn has_clean_end(&self) -> bool {
         !self.unclean_end && !self.cut().is_cutting()
+    }
+
+    /// Takes in the answer to the command that began a cut by this mount, and returns its epoch.
+    pub fn cut_begun(&mut self, attributes: &Attributes) -> CutEpoch {
+        self.learn_own(attributes);
+        self.content_changed();
+        self.growing = None;
+        self.cut()
+    }
+
+    /// Nothing lies beyond the end any more.
+    pub const fn garbage_removed(&mut self) {
+        self.unclean_end = false;
+    }
+
+    /// Takes in the answer to a command that set length and time, and returns what programs see.
+    /// The command included every pending length.
+    pub fn length_set(&mut self, attributes: &Attributes) -> Attributes {
+        self.generation += 1;
+        self.made_sparse &= attributes.length_bytes > 0;
+        self.learn_own(attributes);
+        self.length_reported();
+        self.growing = None;
+        self.view(attributes)
     }
 
     /// The truncation epoch that this mount knows.

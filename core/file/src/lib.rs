@@ -13,6 +13,7 @@
 
 pub mod acknowledged;
 pub mod arrival;
+pub mod attempt;
 pub mod background;
 pub mod blocks;
 pub mod budget;
@@ -24,6 +25,7 @@ pub mod errseq;
 pub mod fate;
 pub mod kept;
 pub mod kernel_pages;
+pub mod opens;
 pub mod page_time;
 pub mod pending;
 pub mod readers;
@@ -34,4 +36,6 @@ pub mod state;
 pub mod unsynced;
 pub mod watch;
 pub mod window;
+mod write_right;
 pub mod write_state;
+pub mod writes;

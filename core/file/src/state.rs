@@ -22,7 +22,7 @@ use super::pending::{GrowingFile, PendingCommit};
 use super::readers::Readers;
 use super::unsynced::Unsynced;
 use super::watch::Watch;
-use super::write_state::{WriteState, changes_by_others};
+use super::write_state::{WriteRight, changes_by_others};
 
 /// See [`FileCore::note_write`]. Equals the tick of a kernel with 100 ticks a second.
 const TICK_NS: i64 = 10_000_000;
@@ -35,62 +35,64 @@ pub enum Streak {
     Begins,
 }
 
+/// The parts that keep their own invariants can be borrowed. What concerns several of them is a
+/// method: see `opens`, `writes`, `write_right`, `arrival`, `commit`, `attempt` and `cuts`.
 #[derive(Debug)]
 pub struct FileCore {
-    pub attributes: Attributes,
-    pub dirty: DirtyBuffer,
+    pub(crate) attributes: Attributes,
+    pub(crate) dirty: DirtyBuffer,
     /// A drain waits for everything up to this write, so it is sent at once.
-    pub drain_to: u64,
-    pub pending: Option<PendingCommit>,
-    pub pending_number: u64,
-    pub growing: Option<GrowingFile>,
+    pub(crate) drain_to: u64,
+    pub(crate) pending: Option<PendingCommit>,
+    pub(crate) pending_number: u64,
+    pub(crate) growing: Option<GrowingFile>,
     /// An earlier fsync has committed this file, so the next one may make it a growing file.
-    pub synced_before: bool,
+    pub(crate) synced_before: bool,
     /// Sent with the next commit; see [`FileCore::defer`].
-    pub deferred_atime: Option<Timestamp>,
+    pub(crate) deferred_atime: Option<Timestamp>,
     /// The mtime that the last write gave the file, unless `utimes` has set another since.
-    pub last_write: Timestamp,
+    pub(crate) last_write: Timestamp,
     /// When that write happened, for the ctime.
-    pub last_write_at: Timestamp,
-    pub unsynced: Unsynced,
+    pub(crate) last_write_at: Timestamp,
+    pub(crate) unsynced: Unsynced,
     /// Acknowledged writes that are not both synced and committed.
-    pub kept: Kept,
+    pub(crate) kept: Kept,
     /// A write of this mount failed, and may have left bytes beyond the end.
-    pub unclean_end: bool,
-    pub lease: WriteState,
+    pub(crate) unclean_end: bool,
+    pub(crate) right: WriteRight,
     /// A length of the file, and an offset beyond it: nothing lies between, so a write there may
     /// proceed.
-    pub cleared_gap: Option<(u64, u64)>,
+    pub(crate) cleared_gap: Option<(u64, u64)>,
     /// A write of this mount skipped blocks beyond the end of the file. Sent with every commit, and
     /// true until the file is empty.
-    pub made_sparse: bool,
+    pub(crate) made_sparse: bool,
     /// Writes by unprivileged callers since the last commit. If there are any, the next commit
     /// clears setuid and setgid.
-    pub unprivileged_writes: u32,
-    pub errors: LateErrors,
-    pub tail: Option<Tail>,
+    pub(crate) unprivileged_writes: u32,
+    pub(crate) errors: LateErrors,
+    pub(crate) tail: Option<Tail>,
     /// Newest `change` up to which all changes were made by this mount, if that is known.
-    pub own_change: Option<u64>,
-    pub opens: u32,
-    pub watch: Watch,
-    pub readers: Readers,
+    pub(crate) own_change: Option<u64>,
+    pub(crate) opens: u32,
+    pub(crate) watch: Watch,
+    pub(crate) readers: Readers,
     /// Raised by every local write and truncation, and by every foreign change. Older read-ahead is
     /// then invalid.
-    pub generation: u64,
+    pub(crate) generation: u64,
     /// Number of lost writes that were sent again.
-    pub rewrites: u64,
+    pub(crate) rewrites: u64,
     /// How often this mount has learned of a change that may be another mount's.
-    pub foreign: u64,
-    pub page_time: PageTime,
+    pub(crate) foreign: u64,
+    pub(crate) page_time: PageTime,
     /// Like `foreign`, and also counts reads that found data that no change has announced.
-    pub unvouched: u64,
-    /// The value of `unvouched` up to which everything is known to be durable.
-    pub foreign_durable: u64,
-    pub draws: Draws,
+    pub(crate) foreign_seen: u64,
+    /// The value of `foreign_seen` up to which everything is known to be durable.
+    pub(crate) foreign_durable: u64,
+    pub(crate) draws: Draws,
 }
 
 impl FileCore {
-    pub fn new(attributes: Attributes, layout: &Layout, own_change: Option<u64>) -> Self {
+    pub(crate) fn new(attributes: Attributes, layout: &Layout, own_change: Option<u64>) -> Self {
         Self {
             dirty: DirtyBuffer::new(layout.chunk_size_bytes),
             drain_to: 0,
@@ -104,7 +106,7 @@ impl FileCore {
             unsynced: Unsynced::default(),
             kept: Kept::default(),
             unclean_end: false,
-            lease: WriteState::default(),
+            right: WriteRight::default(),
             cleared_gap: None,
             made_sparse: false,
             unprivileged_writes: 0,
@@ -120,9 +122,77 @@ impl FileCore {
             rewrites: 0,
             foreign: 0,
             page_time: PageTime::default(),
-            unvouched: 0,
+            foreign_seen: 0,
             attributes,
         }
+    }
+
+    pub const fn attributes(&self) -> &Attributes {
+        &self.attributes
+    }
+
+    pub const fn dirty(&self) -> &DirtyBuffer {
+        &self.dirty
+    }
+
+    pub const fn kept(&self) -> &Kept {
+        &self.kept
+    }
+
+    pub const fn kept_mut(&mut self) -> &mut Kept {
+        &mut self.kept
+    }
+
+    pub const fn unsynced(&self) -> &Unsynced {
+        &self.unsynced
+    }
+
+    pub const fn unsynced_mut(&mut self) -> &mut Unsynced {
+        &mut self.unsynced
+    }
+
+    pub const fn errors(&self) -> &LateErrors {
+        &self.errors
+    }
+
+    pub const fn errors_mut(&mut self) -> &mut LateErrors {
+        &mut self.errors
+    }
+
+    pub const fn watch(&self) -> &Watch {
+        &self.watch
+    }
+
+    pub const fn watch_mut(&mut self) -> &mut Watch {
+        &mut self.watch
+    }
+
+    pub const fn readers(&self) -> &Readers {
+        &self.readers
+    }
+
+    pub const fn readers_mut(&mut self) -> &mut Readers {
+        &mut self.readers
+    }
+
+    pub const fn draws_mut(&mut self) -> &mut Draws {
+        &mut self.draws
+    }
+
+    pub const fn growing(&self) -> Option<GrowingFile> {
+        self.growing
+    }
+
+    pub const fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    pub const fn foreign(&self) -> u64 {
+        self.foreign
+    }
+
+    pub const fn rewrites(&self) -> u64 {
+        self.rewrites
     }
 
     pub fn length(&self) -> u64 {
@@ -161,6 +231,22 @@ impl FileCore {
         self.take_in(attributes);
     }
 
+    /// Like [`FileCore::learn`], for attributes that were asked for because they may have changed.
+    pub fn learn_fresh(&mut self, attributes: &Attributes) {
+        if attributes.change > self.attributes.change {
+            self.tail = None;
+        }
+        self.learn(attributes);
+    }
+
+    /// A change had another outcome at the group than this mount had shown, so whatever the group
+    /// reports next is accepted.
+    pub fn forget_foreseen(&mut self) {
+        self.attributes.change = 0;
+        self.own_change = None;
+        self.note_foreign();
+    }
+
     fn take_in(&mut self, attributes: &Attributes) {
         if attributes.change >= self.attributes.change {
             self.attributes = attributes.clone();
@@ -168,10 +254,10 @@ impl FileCore {
     }
 
     /// Another mount may have written, so earlier read-ahead is invalid.
-    pub fn note_foreign(&mut self) {
+    pub(crate) fn note_foreign(&mut self) {
         self.generation += u64::from(!planted::is(Bug::StaleAheadKept));
         self.foreign += 1;
-        self.unvouched += 1;
+        self.foreign_seen += 1;
     }
 
     /// Like [`FileCore::learn`], after a change by this mount. If it was the only change since, the
@@ -184,16 +270,31 @@ impl FileCore {
         if attributes.change > self.attributes.change + 1 {
             self.note_foreign();
         }
-        if let Some(alone) = &mut self.lease.alone {
+        if let Some(alone) = &mut self.right.alone {
             alone.follow(attributes);
         }
         self.take_in(attributes);
     }
 
-    /// The value of `unvouched` that a sync of all the file's chains covers if it begins now.
+    /// The value of `foreign_seen` that a sync of all the file's chains covers if it begins now.
     /// `None` if everything by other mounts is already durable.
     pub fn foreign_unsynced(&self) -> Option<u64> {
-        (self.foreign_durable < self.unvouched).then_some(self.unvouched)
+        (self.foreign_durable < self.foreign_seen).then_some(self.foreign_seen)
+    }
+
+    /// A read has found data that no change has announced. An fsync must cover that too.
+    pub const fn note_unannounced_data(&mut self) {
+        self.foreign_seen += 1;
+    }
+
+    /// All chains were synced after [`FileCore::foreign_unsynced`] had returned this.
+    pub fn foreign_synced(&mut self, seen: u64) {
+        self.foreign_durable = self.foreign_durable.max(seen);
+    }
+
+    /// The attributes that programs see.
+    pub fn present_view(&self) -> Attributes {
+        self.view(&self.attributes)
     }
 
     /// Metadata's attributes, overlaid with what only this mount knows so far.
@@ -218,7 +319,7 @@ impl FileCore {
     }
 
     /// Writes within a tick get one time, as on local file systems, unless a program has seen it.
-    pub fn note_write(&mut self, now: Timestamp, streak: Streak) {
+    pub(crate) fn note_write(&mut self, now: Timestamp, streak: Streak) {
         let since_ns = now.nanos.saturating_sub(self.last_write_at.nanos);
         let is_same_tick = self.last_write == self.last_write_at && (0..TICK_NS).contains(&since_ns);
         if self.page_time.write() || streak == Streak::Begins || !is_same_tick {
@@ -231,6 +332,16 @@ impl FileCore {
     pub fn lose(&mut self, error: Error) {
         self.errors.record(error);
         self.page_time.doubt();
+    }
+
+    /// The kernel may have pages that are not the file's content.
+    pub const fn doubt_pages(&mut self) {
+        self.page_time.doubt();
+    }
+
+    /// The kernel is about to get this mtime.
+    pub fn show_mtime(&mut self, mtime: Timestamp) {
+        self.page_time.show(mtime, self.foreign);
     }
 
     /// See [`PageTime::answer`].

@@ -9,12 +9,12 @@ use super::dirty::WriteNumber;
 
 /// How other mounts had left the file when this one last had the right to write to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Alone {
+pub(crate) struct Alone {
     own: SessionId,
     /// Writes and truncations by others.
     others: u64,
     cut: CutEpoch,
-    pub length_bytes: u64,
+    pub(crate) length_bytes: u64,
 }
 
 /// How often other mounts have written to the file or truncated it.
@@ -24,7 +24,7 @@ pub fn changes_by_others(attributes: &Attributes, own: SessionId) -> u64 {
 }
 
 impl Alone {
-    pub fn of(attributes: &Attributes, own: SessionId) -> Self {
+    pub(crate) fn of(attributes: &Attributes, own: SessionId) -> Self {
         let file = attributes.file.as_ref();
         Self {
             own,
@@ -35,7 +35,7 @@ impl Alone {
     }
 
     /// Takes in a change by this mount.
-    pub fn follow(&mut self, attributes: &Attributes) {
+    pub(crate) fn follow(&mut self, attributes: &Attributes) {
         let now = Self::of(attributes, self.own);
         if now.others == self.others {
             *self = now;
@@ -43,18 +43,18 @@ impl Alone {
     }
 
     /// Whether no other mount has changed the file since.
-    pub fn is_undisturbed(self, attributes: &Attributes) -> bool {
+    pub(crate) fn is_undisturbed(self, attributes: &Attributes) -> bool {
         let now = Self::of(attributes, self.own);
         (now.others, now.cut) == (self.others, self.cut)
     }
 
     /// Whether another mount has written to the file or truncated it since.
-    pub fn is_changed(self, attributes: &Attributes) -> bool {
+    pub(crate) fn is_changed(self, attributes: &Attributes) -> bool {
         changes_by_others(attributes, self.own) != self.others
     }
 
     /// Whether another mount has extended or truncated the file since.
-    pub fn is_overtaken(self, attributes: &Attributes) -> bool {
+    pub(crate) fn is_overtaken(self, attributes: &Attributes) -> bool {
         let now = Self::of(attributes, self.own);
         let cuts = attributes.file.as_ref().and_then(|file| file.cuts.since(self.cut));
         let is_truncated = cuts.is_none_or(|cuts| cuts.truncated_to.is_some());
@@ -73,10 +73,10 @@ pub enum Need {
 
 /// Buffered writes that are lost.
 #[derive(Clone, Copy, Debug)]
-pub struct Overtaken {
+pub(crate) struct Overtaken {
     /// Writes up to this one are lost if they reach beyond `end`.
-    pub write: WriteNumber,
-    pub end: u64,
+    pub(crate) write: WriteNumber,
+    pub(crate) end: u64,
 }
 
 /// The time for which this mount has had the write lease on a file.
@@ -86,17 +86,17 @@ pub struct Tenure {
     pub first_write: WriteNumber,
 }
 
-/// What the writes to one file depend on.
+/// This mount's right to write to one file.
 #[derive(Debug, Default)]
-pub struct WriteState {
+pub(crate) struct WriteRight {
     /// `None`: it never had that right.
-    pub alone: Option<Alone>,
-    pub overtaken: Option<Overtaken>,
-    pub tenure: Option<Tenure>,
+    pub(crate) alone: Option<Alone>,
+    pub(crate) overtaken: Option<Overtaken>,
+    pub(crate) tenure: Option<Tenure>,
     /// Another mount that lost its lease may have writes on their way to the chains.
-    pub is_unfenced: bool,
+    pub(crate) is_unfenced: bool,
     /// Until then, plain writes do not wait for the lease.
-    pub waived_until: Option<Instant>,
+    pub(crate) waived_until: Option<Instant>,
 }
 
 #[cfg(test)]

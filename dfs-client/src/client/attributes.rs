@@ -23,10 +23,10 @@ impl Client {
         let mount = self.mount();
         let look = mount
             .open_file(inode)
-            .map(|file| (file.inner.lock().watch.begin_look(), Arc::clone(&file)));
+            .map(|file| (file.inner.lock().watch_mut().begin_look(), Arc::clone(&file)));
         let attributes = mount.view(mount.fetch_attributes(inode, mount.deadline()).await?);
         if let Some((look, file)) = look {
-            file.inner.lock().watch.end_look(look, mount.now_ms());
+            file.inner.lock().watch_mut().end_look(look, mount.now_ms());
         }
         Ok(attributes)
     }
@@ -109,7 +109,7 @@ impl Client {
         let deferred = {
             let mut inner = file.inner.lock();
             let deferred = inner.defer(&set, mount.session.file_clock.now(), mount.now_ms());
-            deferred.then(|| inner.view(&inner.attributes))
+            deferred.then(|| inner.present_view())
         };
         if let Some(attributes) = deferred {
             mount.kick(&file, 0);
@@ -121,7 +121,7 @@ impl Client {
             // the command can report the new length too. A large amount would delay the command,
             // and so would any amount if the file is held and the command costs no round trip.
             mount.kick(&file, 0);
-            if file.inner.lock().dirty.size_bytes() <= DRAINED_BYTES && !mount.session.holds(file.inode) {
+            if file.inner.lock().dirty().size_bytes() <= DRAINED_BYTES && !mount.session.holds(file.inode) {
                 mount.drain(&file, deadline).await?;
             }
             mount

@@ -91,8 +91,7 @@ impl Client {
     /// last knew its mode.
     pub fn write_drops_privileges(&self, handle: FileHandleId) {
         if let Ok(handle) = self.mount().handle(handle) {
-            let mut inner = handle.file.inner.lock();
-            inner.unprivileged_writes = inner.unprivileged_writes.saturating_add(1);
+            handle.file.inner.lock().note_unprivileged_write();
         }
     }
 

@@ -169,8 +169,7 @@ impl Client {
         };
         let (file, _) = mount.attach(&attributes, mount.deadline()).await?;
         if made == Made::New {
-            let mut inner = file.inner.lock();
-            inner.foreign_durable = inner.unvouched;
+            file.inner.lock().note_created();
         } else {
             commit_length(mount, &file, mount.deadline()).await;
         }

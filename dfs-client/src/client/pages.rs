@@ -18,9 +18,7 @@ impl Client {
         if attributes.kind == FileKind::Regular
             && let Some(file) = self.mount().open_file(attributes.inode)
         {
-            let mut inner = file.inner.lock();
-            let foreign = inner.foreign;
-            inner.page_time.show(attributes.mtime, foreign);
+            file.inner.lock().show_mtime(attributes.mtime);
         }
     }
 

@@ -48,7 +48,7 @@ fn has_lost(mount: &Mount, id: FileHandleId, handle: &Handle) -> bool {
     }
     let seen = handle.synced.lock().late;
     let inner = file.inner.lock();
-    let has_lost_data = !inner.is_committed() || inner.errors.has_news(seen);
+    let has_lost_data = !inner.is_committed() || inner.errors().has_news(seen);
     has_lost_data || !holders.is_empty() || mount.session.was_evicted(file.session)
 }
 

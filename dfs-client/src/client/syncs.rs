@@ -118,12 +118,12 @@ impl Client {
 
 fn has_nothing_to_flush(file: &FileState) -> bool {
     let inner = file.inner.lock();
-    inner.is_quiet() && !inner.readers.is_owing()
+    inner.is_quiet() && !inner.readers().is_owing()
 }
 
 /// The errors that were not reported yet.
 fn late_error(mount: &Mount, handle: &Handle, reported: &mut Reported) -> Result<()> {
     let refused = mount.session.refused(handle.file.inode, &mut reported.refused);
-    let late = handle.file.inner.lock().errors.check(&mut reported.late);
+    let late = handle.file.inner.lock().errors_mut().check(&mut reported.late);
     refused.and(late)
 }

@@ -156,7 +156,7 @@ impl Client {
     /// The number of changes to the open file that others may have made, as far as this mount
     /// knows.
     fn seen(&self, handle: FileHandleId) -> Result<u64> {
-        Ok(self.mount().handle(handle)?.file.inner.lock().foreign)
+        Ok(self.mount().handle(handle)?.file.inner.lock().foreign())
     }
 
     /// Sets the file's length, unless somebody else has changed the file since `since`. In that
@@ -181,7 +181,7 @@ impl Client {
         let (unchanged, cut) = {
             let mut inner = file.inner.lock();
             inner.learn_own(&attributes);
-            (inner.foreign == since, inner.cut())
+            (inner.foreign() == since, inner.cut())
         };
         if unchanged && attributes.length_bytes != length {
             let set = SetAttributes::default();

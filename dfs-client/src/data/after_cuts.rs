@@ -73,7 +73,7 @@ impl Mount {
                     pieces.iter().all(|(at, piece)| is_zero(*at, at + piece.len() as u64))
                 };
                 // This mount itself may have truncated the file in the meantime.
-                let end = file.inner.lock().kept.end_of(entry.number).unwrap_or(0);
+                let end = file.inner.lock().kept().end_of(entry.number).unwrap_or(0);
                 if is_forgotten && version == ChunkVersion::NONE && start < end {
                     return Err(Reason::LostInCuts {
                         inode: file.inode,
@@ -100,7 +100,7 @@ impl Mount {
             }
         }
         let start = |chunk, block| file.layout.block_start(chunk, block);
-        file.inner.lock().kept.punched(entry.number, &gone, start);
+        file.inner.lock().kept_mut().punched(entry.number, &gone, start);
         Ok(())
     }
 
@@ -140,7 +140,7 @@ impl Mount {
                 let is_known = file
                     .inner
                     .lock()
-                    .kept
+                    .kept()
                     .end_of(entry.number)
                     .is_none_or(|end| end <= length);
                 let why = match since {
@@ -174,9 +174,9 @@ impl Mount {
             return Ok(entries);
         }
         let mut inner = file.inner.lock();
-        inner.kept.confirmed(&uncut, cut);
+        inner.kept_mut().confirmed(&uncut, cut);
         for (number, length) in gone {
-            inner.kept.truncated(&[number], length);
+            inner.kept_mut().truncated(&[number], length);
         }
         drop(inner);
         Ok(still_kept(file, chain, &entries))
@@ -295,6 +295,6 @@ impl Mount {
 /// These writes, as far as they are still kept.
 fn still_kept(file: &FileState, chain: ChainId, entries: &[Entry]) -> Vec<Entry> {
     let numbers: BTreeSet<u64> = entries.iter().map(|entry| entry.number).collect();
-    let left = file.inner.lock().kept.on(chain).into_iter();
+    let left = file.inner.lock().kept().on(chain).into_iter();
     left.filter(|entry| numbers.contains(&entry.number)).collect()
 }

@@ -31,7 +31,7 @@ const CLOSES_STEP: Duration = Duration::from_millis(1);
 impl Mount {
     /// Waits until no other kernel has pages of the file, and each has this length.
     pub(super) async fn call_readers(&self, file: &FileState, length_bytes: Option<u64>) {
-        let calling = file.inner.lock().readers.begin();
+        let calling = file.inner.lock().readers_mut().begin();
         let mut answer = None;
         if !self.session.is_leader_away() {
             match self
@@ -49,7 +49,7 @@ impl Mount {
                 }
             }
         }
-        file.inner.lock().readers.end(calling, answer);
+        file.inner.lock().readers_mut().end(calling, answer);
     }
 
     /// Makes a truncation, an extension or a hole, between the callbacks that it needs.
@@ -63,13 +63,13 @@ impl Mount {
         if !self.may_buffer(file) && !self.session.is_alone() {
             drop(self.lease(file, deadline).await?);
         }
-        if file.inner.lock().readers.may_have_pages() {
+        if file.inner.lock().readers().may_have_pages() {
             self.call_readers(file, None).await;
         }
         let outcome = change.await;
         let (file_use, length) = {
             let inner = file.inner.lock();
-            (inner.readers.file_use(), inner.length())
+            (inner.readers().file_use(), inner.length())
         };
         // Also after an error, since a part may be done.
         if file_use == FileUse::Open {
@@ -83,7 +83,7 @@ impl Mount {
         let (mount, used, file) = (Arc::clone(self), self.using(file), Arc::clone(file));
         tokio::spawn(async move {
             let _used = used;
-            while file.inner.lock().readers.is_owing() {
+            while file.inner.lock().readers().is_owing() {
                 tokio::time::sleep(GATHER).await;
                 mount.publish(&file).await;
             }
@@ -92,7 +92,7 @@ impl Mount {
 
     /// Waits until other mounts see the pages that the kernel has written back.
     pub(crate) async fn publish(&self, file: &FileState) {
-        if file.inner.lock().readers.is_owing() {
+        if file.inner.lock().readers().is_owing() {
             self.call_readers(file, None).await;
         }
     }
@@ -113,7 +113,7 @@ impl Mount {
         for file in mapped.into_iter().filter_map(|inode| self.open_file(inode)) {
             self.collect_stores(&file).await;
         }
-        let is_owing = |file: &&Arc<FileState>| file.inner.lock().readers.is_owing();
+        let is_owing = |file: &&Arc<FileState>| file.inner.lock().readers().is_owing();
         let owing: Vec<_> = self.files.lock().open.values().filter(is_owing).cloned().collect();
         for file in owing {
             self.publish(&file).await;

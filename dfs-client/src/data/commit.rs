@@ -1,18 +1,15 @@
 //! Reports written data to the metadata group: its length and times, and whether the file continues
 //! to grow without reports.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{LeaseRun, WriteRecall};
-use dfs_common::wire::namespace::{
-    Attributes, Caller, NamespaceChange, NamespaceOp, SetAttributes, SetTime, WriteCommit,
-};
-use dfs_common::{CutEpoch, Error, ErrorCode, Hold, InodeId, Result, SessionId, Timestamp, VolumeId};
+use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, SetAttributes};
+use dfs_common::{ErrorCode, InodeId, Result, SessionId, VolumeId};
+use dfs_file::attempt::CommitAttempt;
 use dfs_file::dirty::FLUSH_AGE_MS;
-use dfs_file::pending::{CommitReason, GrowingFile, Lengths};
-use dfs_file::state::{FileCore, cut_of};
+use dfs_file::pending::CommitReason;
 use dfs_net::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -21,100 +18,6 @@ use super::state::FileState;
 use super::waiting::timeout;
 use crate::meta::{Buffers, SYSTEM};
 use crate::mount::Mount;
-
-/// One attempt to commit, and what the file's state was when it began.
-struct Sent {
-    commit: Option<WriteCommit>,
-    /// Number of the pending commit, if there is one.
-    number: u64,
-    deferred_atime: Option<Timestamp>,
-    last_write_at: Timestamp,
-    /// The growth that the group knew of before, and the one that it knows of afterwards.
-    was: Option<GrowingFile>,
-    next: Option<GrowingFile>,
-    /// The newest acknowledged write, and the truncation epoch.
-    newest: u64,
-    cut: CutEpoch,
-    /// Writes that preceded every later cut if the group is still in the same epoch.
-    acknowledged: BTreeSet<u64>,
-    /// The caller waits for the group even if the file is held, so that a commit that is refused
-    /// with the end of the hold is made again. Otherwise the next fsync reports it as lost.
-    is_awaited: bool,
-}
-
-impl Sent {
-    fn begin(inner: &mut FileCore, reason: CommitReason, holds: Option<Hold>) -> Self {
-        let next = inner.growing_after(reason, holds);
-        let pending = inner
-            .commit(Lengths::after(next))
-            .or_else(|| inner.final_commit(reason));
-        let was = inner.growing;
-        if pending.is_some() && next.is_none() {
-            // From here on no fsync may rely on the growth that this commit ends.
-            inner.growing = None;
-        }
-        let cut = inner.cut();
-        let (commit, number) = pending.map_or((None, 0), |(commit, number)| (Some(commit), number));
-        Self {
-            commit,
-            number,
-            // It is set only together with a pending commit.
-            deferred_atime: inner.deferred_atime.take(),
-            last_write_at: inner.last_write_at,
-            was,
-            next,
-            newest: inner.kept.newest(),
-            cut,
-            acknowledged: inner.kept.may_follow_cuts(cut),
-            is_awaited: match reason {
-                CommitReason::Synced | CommitReason::Due => true,
-                // A program that has synced a file is likely to sync it again.
-                CommitReason::Passing | CommitReason::Last => inner.synced_before && commit.is_some(),
-            },
-        }
-    }
-
-    /// The change that is sent, in one with `set`. `None` if there is nothing to send.
-    fn op(&self, inode: InodeId, set: Option<(Caller, SetAttributes)>) -> Option<(Caller, NamespaceOp)> {
-        let set = match (set, self.deferred_atime) {
-            (set, None) => set,
-            (set, Some(atime)) => {
-                let (caller, mut set) = set.unwrap_or((SYSTEM, SetAttributes::default()));
-                set.atime = set.atime.or(Some(SetTime::To(atime)));
-                Some((caller, set))
-            }
-        };
-        match (set, self.commit) {
-            (Some((caller, set)), commit) => Some((caller, NamespaceOp::SetAttributes { inode, set, commit })),
-            (None, Some(commit)) => Some((SYSTEM, NamespaceOp::CommitWrite { inode, commit })),
-            (None, None) => None,
-        }
-    }
-
-    fn succeeded(&self, inner: &mut FileCore, began_ms: u64) {
-        let end = self.commit.and_then(|commit| commit.extend_to_bytes).unwrap_or(0);
-        inner.kept.committed((self.newest, end), self.cut);
-        inner.commit_done(self.number, began_ms);
-        if self.commit.is_some() && inner.growing.is_none() {
-            inner.growing = self.next;
-        }
-    }
-
-    fn failed(&self, inner: &mut FileCore, began_ms: u64, error: &Error) {
-        // Unless a newer one has replaced it.
-        inner.deferred_atime = inner.deferred_atime.or(self.deferred_atime);
-        if let Some(was) = self.was {
-            inner.doubt_growing(was);
-        }
-        // A commit that can never succeed must not stay pending forever.
-        if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) {
-            inner.commit_done(self.number, began_ms);
-            inner.kept.forget_lengths(u64::MAX);
-            inner.deferred_atime = None;
-            inner.growing = None;
-        }
-    }
-}
 
 impl Mount {
     /// For close(2): sends everything to the chains, then commits it to metadata. Costs nothing if
@@ -195,14 +98,14 @@ impl Mount {
     async fn end_growth_of(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
         // The commit that has the turn may be about to begin a growth.
         let _turn = self.turn(file, "commit", deadline).await?;
-        if file.inner.lock().growing.is_some() {
+        if file.inner.lock().growing().is_some() {
             self.commit_in_turn(file, CommitReason::Last, None, deadline).await?;
         }
         Ok(())
     }
 
     async fn stop_growing(&self, file: &FileState, deadline: Instant) -> Result<()> {
-        if file.inner.lock().growing.is_none() {
+        if file.inner.lock().growing().is_none() {
             return Ok(());
         }
         let fresh = self.fetch_attributes(file.inode, deadline).await;
@@ -210,7 +113,7 @@ impl Mount {
         match fresh {
             Ok(fresh) => inner.hold_lost(&fresh),
             // The file was removed, so nothing is left to commit.
-            Err(error) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => inner.growing = None,
+            Err(error) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => inner.end_growth(),
             Err(error) => return Err(error),
         }
         Ok(())
@@ -226,36 +129,24 @@ impl Mount {
         // A length that the group finds later would pass no check of permissions or quotas.
         let may_grow = file.volume == VolumeId::DEFAULT && !self.session.is_of_user();
         let holds = self.session.may_grow(file.inode).filter(|_| may_grow);
-        let sent = Sent::begin(&mut file.inner.lock(), reason, holds);
-        let sets_mtime = set.as_ref().is_some_and(|(_, set)| set.mtime.is_some());
-        let Some((caller, op)) = sent.op(file.inode, set) else {
+        let sent = CommitAttempt::begin(&mut file.inner.lock(), reason, holds);
+        let mtime = set.as_ref().and_then(|(_, set)| set.mtime);
+        let Some((caller, op)) = sent.op(file.inode, set, SYSTEM) else {
             return Ok(None);
         };
         let began_ms = self.now_ms();
-        // A promised length must not overwrite what others did after the hold was lost.
-        let within = sent.was.or(sent.next).map(|growing| growing.hold);
-        let outcome = if sent.is_awaited {
+        let within = sent.within();
+        let outcome = if sent.is_awaited() {
             self.session.change_and_report(within, caller, op, deadline).await
         } else {
             self.session.change_within(within, caller, op, deadline).await
         };
         let mut inner = file.inner.lock();
         match outcome {
-            Ok(change) => {
-                sent.succeeded(&mut inner, began_ms);
-                let NamespaceChange::Entry { attributes, .. } = change else {
-                    inner.own_change = None;
-                    return Ok(None);
-                };
-                if cut_of(&attributes) == sent.cut {
-                    inner.kept.preceded_cuts(&sent.acknowledged);
-                }
-                inner.learn_own(&attributes);
-                if sets_mtime && inner.last_write_at == sent.last_write_at {
-                    inner.set_mtime(attributes.mtime);
-                }
-                Ok(Some(inner.view(&attributes)))
+            Ok(NamespaceChange::Entry { attributes, .. }) => {
+                Ok(sent.succeeded(&mut inner, began_ms, Some(&attributes), mtime))
             }
+            Ok(_) => Ok(sent.succeeded(&mut inner, began_ms, None, mtime)),
             Err(error) => {
                 sent.failed(&mut inner, began_ms, &error);
                 Err(error)
@@ -276,11 +167,8 @@ impl Mount {
             // the group has received the length or found it in the chunks.
             let expired = self.check_session(file).is_err();
             let mut inner = file.inner.lock();
-            if inner.opens == 0 && inner.dirty.is_empty() && (expired || inner.growing.is_none()) {
-                inner.pending = None;
-                inner.kept.forget_lengths(u64::MAX);
-                inner.deferred_atime = None;
-                inner.growing = None;
+            if inner.is_closed() && inner.dirty().is_empty() && (expired || inner.growing().is_none()) {
+                inner.abandon_commit();
             }
         }
         self.forget_if_idle(file);
@@ -319,9 +207,9 @@ impl Mount {
             self.kick(&file, FLUSH_AGE_MS);
             let (due, closed, expired) = {
                 let inner = file.inner.lock();
-                let closed = inner.opens == 0;
+                let closed = inner.is_closed();
                 let due = if closed {
-                    inner.growing.is_some()
+                    inner.growing().is_some()
                 } else {
                     inner.is_commit_due(now_ms)
                 };
@@ -369,7 +257,7 @@ impl Buffers for Mount {
 
     fn has_growing(&self) -> bool {
         let open: Vec<_> = self.files.lock().open.values().cloned().collect();
-        open.iter().any(|file| file.inner.lock().growing.is_some())
+        open.iter().any(|file| file.inner.lock().growing().is_some())
     }
 
     async fn lease_held(self: &Arc<Self>, written: &[InodeId]) {

@@ -39,7 +39,7 @@ pub(super) struct Drawn<'a>(Option<&'a FileState>);
 impl Drop for Drawn<'_> {
     fn drop(&mut self) {
         if let Some(file) = self.0 {
-            file.inner.lock().draws.finish();
+            file.inner.lock().draws_mut().finish();
         }
     }
 }
@@ -115,7 +115,7 @@ impl Mount {
             state.left -= growing;
             state.drawn = state.drawn.saturating_add(growing);
         }
-        inner.draws.begin(end);
+        inner.draws_mut().begin(end);
         drop(inner);
         Ok(Some(Drawn(Some(file))))
     }

@@ -71,10 +71,10 @@ impl Mount {
             let (unsynced, promised, longer, others, (rewrites, errors)) = {
                 let mut inner = file.inner.lock();
                 let promised = inner.promise(grows);
-                let longer = inner.kept.uncommitted_end() > 0;
+                let longer = inner.kept().uncommitted_end() > 0;
                 let others = inner.foreign_unsynced();
-                let before = (inner.rewrites, inner.errors.total());
-                (inner.unsynced.all(), promised, longer, others, before)
+                let before = (inner.rewrites(), inner.errors().total());
+                (inner.unsynced().all(), promised, longer, others, before)
             };
             let report = if promised {
                 Report::Promised
@@ -101,11 +101,11 @@ impl Mount {
             let (missed, rewrites_now) = {
                 let mut inner = file.inner.lock();
                 if let Some(changes) = others
-                    && inner.errors.total() == errors
+                    && inner.errors().total() == errors
                 {
-                    inner.foreign_durable = inner.foreign_durable.max(changes);
+                    inner.foreign_synced(changes);
                 }
-                (inner.foreign_unsynced(), inner.rewrites)
+                (inner.foreign_unsynced(), inner.rewrites())
             };
             if what == SyncScope::All && rewrites_now != rewrites {
                 // Mounts that read the file while it lacked the lost data must notice that it has
@@ -114,8 +114,7 @@ impl Mount {
             }
             if let Some(changes) = missed {
                 self.sync_others(file, &BTreeSet::new(), deadline).await?;
-                let mut inner = file.inner.lock();
-                inner.foreign_durable = inner.foreign_durable.max(changes);
+                file.inner.lock().foreign_synced(changes);
             }
             Ok(())
         })
@@ -126,7 +125,7 @@ impl Mount {
     fn durability_for(&self, file: &FileState, what: SyncScope, grows: Option<Hold>) -> Durability {
         let mut inner = file.inner.lock();
         self.drop_synced(file, &mut inner);
-        let within = inner.length() <= inner.attributes.length_bytes;
+        let within = inner.length() <= inner.attributes().length_bytes;
         if (what == SyncScope::Data && within) || inner.may_promise(grows) {
             Durability::Now
         } else {
@@ -149,7 +148,7 @@ impl Mount {
             Report::Nothing => false,
             Report::Commit => {
                 let committed = self.commit(file, CommitReason::Synced, None, deadline).await?.is_some();
-                growing = file.inner.lock().growing.filter(|_| committed);
+                growing = file.inner.lock().growing().filter(|_| committed);
                 committed
             }
         };
@@ -173,15 +172,13 @@ impl Mount {
     ) -> (u64, Option<(SlabIndex, Arc<Slab>)>) {
         let table = self.chunks.routing().current();
         let mut inner = file.inner.lock();
-        let target = inner.dirty.last_write();
-        inner.drain_to = inner.drain_to.max(target);
-        let ready = inner.dirty.ready(self.now_ms(), FLUSH_AGE_MS, target);
-        if ready.len() > MAX_SYNCED_SLABS {
+        let (target, now_ms) = (inner.begin_drain(), self.now_ms());
+        if inner.ready(now_ms, FLUSH_AGE_MS).len() > MAX_SYNCED_SLABS {
             return (target, None);
         }
-        let taken: Vec<_> = ready
+        let taken: Vec<_> = inner
+            .take_ready(now_ms, FLUSH_AGE_MS)
             .into_iter()
-            .filter_map(|index| inner.dirty.take(index).map(|slab| (index, slab)))
             .map(|(index, slab)| {
                 let offset = slab.offset();
                 let chain = file.chain_of(&table, file.layout.chunk_of(offset)).ok();
@@ -196,7 +193,7 @@ impl Mount {
             .into_iter()
             .map(|(index, slab, chain)| {
                 let alone = slabs_of.get(&chain) == Some(&1) && slab.extents.len() == 1;
-                let clean = chain.is_some_and(|chain| !inner.unsynced.contains(chain));
+                let clean = chain.is_some_and(|chain| !inner.unsynced().contains(chain));
                 (index, slab, alone && clean)
             })
             .collect();
@@ -251,14 +248,8 @@ impl Mount {
                 return Err(error);
             }
             tracing::warn!(inode = file.inode.0, "{error}");
-            {
-                // Every handle reports it once, like a late write error.
-                let mut inner = file.inner.lock();
-                inner.unsynced.loss_reported(chain);
-                inner.tail = None;
-                inner.generation += 1;
-                inner.lose(error);
-            }
+            // Every handle reports it once, like a late write error.
+            file.inner.lock().lose_unsynced(chain, error);
             // A refused sync makes nothing durable, and some of the unsynced data may have been
             // written after the loss.
             self.chunks
@@ -281,7 +272,7 @@ impl Mount {
             return Ok(());
         }
         let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-        let last = file.layout.chunk_of(file.inner.lock().attributes.length_bytes).0;
+        let last = file.layout.chunk_of(file.inner.lock().attributes().length_bytes).0;
         let chains = file.layout.chains(&table.tables[&file.layout.table]);
         let chains: BTreeSet<ChainId> = chains.take(last as usize + 1).collect();
         let mut tasks = JoinSet::new();

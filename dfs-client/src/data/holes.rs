@@ -84,7 +84,7 @@ impl Mount {
             }
             let (length, sparse) = {
                 let inner = file.inner.lock();
-                let view = inner.view(&inner.attributes);
+                let view = inner.present_view();
                 (view.length_bytes, is_sparse(&view))
             };
             if offset >= length {

@@ -16,7 +16,7 @@ use dfs_common::wire::lease::{LeaseRun, WRITE_LEASES_TOGETHER, WriteGrant, Write
 use dfs_common::{Error, ErrorCode, InodeId, Result};
 use dfs_file::dirty::Slab;
 use dfs_file::state::FileCore;
-use dfs_file::write_state::{Alone, Need, Overtaken, Tenure};
+use dfs_file::write_state::{Need, Tenure};
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
@@ -77,10 +77,7 @@ impl Mount {
         if self.may_buffer(file) {
             return Ok(Cover::Unchecked);
         }
-        let is_waived = || {
-            let waived = file.inner.lock().lease.waived_until;
-            waived.is_some_and(|until| Instant::now().into_std() < until)
-        };
+        let is_waived = || file.inner.lock().is_lease_waived(Instant::now().into_std());
         if need == Need::IfPossible && (self.session.is_leader_away() || is_waived()) {
             return Ok(Cover::Waived);
         }
@@ -98,7 +95,7 @@ impl Mount {
                 if error.code == ErrorCode::Timeout && until.max(Instant::now()) < last {
                     continue;
                 }
-                file.inner.lock().lease.waived_until = Some(Instant::now().into_std() + WAIVED);
+                file.inner.lock().waive_lease(Instant::now().into_std() + WAIVED);
             }
             tracing::info!(inode = file.inode.0, "other mounts may see this write late: {error}");
             return Ok(Cover::Waived);
@@ -129,38 +126,25 @@ impl Mount {
             let grant = self.regain(file, granted, deadline).await?;
             // Lost writes that are still in flight count towards the file's length, so wait for
             // them.
-            let lost = file.inner.lock().lease.overtaken.map_or(0, |overtaken| overtaken.write);
+            let lost = file.inner.lock().last_overtaken();
             self.arrived(file, lost, deadline).await?;
-            {
-                let mut inner = file.inner.lock();
-                inner.lease.tenure = Some(Tenure {
-                    since: Instant::now().into_std(),
-                    first_write: inner.dirty.last_write() + 1,
-                });
-            }
+            file.inner.lock().begin_tenure(Instant::now().into_std());
             self.session.open_to_write(file.inode, grant.number);
         }
         Ok(Cover::Granted { _turn: turn })
     }
 
-    /// Whether a write up to `end` lies within the file as it was when the mount last had the right
-    /// to write to it.
-    pub(super) fn is_within(file: &FileState, end: u64) -> bool {
-        let alone = file.inner.lock().lease.alone;
-        alone.is_none_or(|alone| end <= alone.length_bytes)
-    }
-
     /// Whether the slab lies where it belongs. That can change whenever its sender waits.
     pub(super) fn is_in_place(&self, file: &FileState, slab: &Slab) -> bool {
         // In this order: a task that gets the lease back marks lost writes before it is covered.
-        (self.needs_no_lease(file, slab) || self.session.covers(file.inode)) && !is_lost(file, slab)
+        (self.needs_no_lease(file, slab) || self.session.covers(file.inode)) && !file.inner.lock().is_overtaken(slab)
     }
 
     /// Overwrites go on while the metadata group is away. But a late one could replace what another
     /// mount has written since it took the lease.
     fn needs_no_lease(&self, file: &FileState, slab: &Slab) -> bool {
-        let may_be_older = self.is_late(slab.since_ms) && file.inner.lock().lease.alone.is_some();
-        Self::is_within(file, slab.end()) && (!may_be_older || self.session.is_leader_away())
+        let may_be_older = self.is_late(slab.since_ms) && file.inner.lock().had_write_right();
+        file.inner.lock().is_within_right(slab.end()) && (!may_be_older || self.session.is_leader_away())
     }
 
     fn is_late(&self, written_ms: u64) -> bool {
@@ -177,11 +161,11 @@ impl Mount {
             if self.is_in_place(file, slab) {
                 return Ok(());
             }
-            if is_lost(file, slab) {
+            if file.inner.lock().is_overtaken(slab) {
                 return Err(overtaken(file));
             }
             self.check_session(file)?;
-            let is_within = Self::is_within(file, slab.end());
+            let is_within = file.inner.lock().is_within_right(slab.end());
             let granted = || {
                 if is_within {
                     Instant::now() + PATIENCE
@@ -192,7 +176,7 @@ impl Mount {
             let error = tokio::select! {
                 biased;
                 _turn = file.lease_turn.lock() => match self.regain(file, granted(), self.deadline()).await {
-                    Ok(_) if is_lost(file, slab) => return Err(overtaken(file)),
+                    Ok(_) if file.inner.lock().is_overtaken(slab) => return Err(overtaken(file)),
                     Ok(_) => return Ok(()),
                     Err(error) if !self.session.is_leased() => return Err(error),
                     Err(error) => error,
@@ -226,27 +210,22 @@ impl Mount {
             // Leases belong to the mount's present session, which must not get them for an earlier
             // one.
             self.check_session(file)?;
-            let has_no_writes = {
-                let inner = file.inner.lock();
-                inner.lease.alone.is_none() || (inner.dirty.is_empty() && inner.kept.uncommitted_end() == 0)
-            };
+            let has_no_writes = !file.inner.lock().has_writes_under_right();
             let grant = self.session.lease_to_write(&[file.inode], granted).await?;
             self.check_session(file)?;
             let is_unfenced = {
                 let mut inner = file.inner.lock();
-                inner.lease.is_unfenced |= grant.after_silence;
-                inner.readers.granted(file_use(&grant, file.inode));
-                inner.lease.is_unfenced
+                if grant.after_silence {
+                    inner.require_fence();
+                }
+                inner.readers_mut().granted(file_use(&grant, file.inode));
+                inner.needs_fence()
             };
             match grant.present.first() {
-                Some(present) => Self::learn(file, present),
+                Some(present) => file.inner.lock().learn_fresh(present),
                 None => self.refresh(file, deadline).await?,
             }
-            let is_undisturbed = {
-                let inner = file.inner.lock();
-                let alone = inner.lease.alone;
-                alone.is_none_or(|alone| alone.is_undisturbed(&inner.attributes))
-            };
+            let is_undisturbed = file.inner.lock().is_undisturbed();
             if !(has_no_writes || is_undisturbed) || is_unfenced {
                 self.drop_overtaken(file);
                 let _turn = self.turn(file, "write", deadline).await?;
@@ -256,41 +235,24 @@ impl Mount {
                 if is_unfenced && !self.fence(file, deadline).await? {
                     continue;
                 }
-                file.inner.lock().lease.is_unfenced = false;
+                file.inner.lock().fenced();
             }
             self.session.note_checked(file.inode, grant.number);
             return Ok(grant);
         }
     }
 
-    /// If another mount has extended or truncated the file since this one lost the lease, nobody
-    /// can tell where the buffered writes belong that extend it. After any change, late writes
-    /// could replace newer ones.
+    /// Gives up the buffered writes that another mount has overtaken, and returns their room.
     fn drop_overtaken(&self, file: &FileState) {
         let dropped = {
             let mut inner = file.inner.lock();
-            let now = Alone::of(&inner.attributes, file.session);
-            let Some(alone) = inner.lease.alone.replace(now) else {
-                return;
-            };
-            let is_overtaken = alone.is_overtaken(&inner.attributes) && !planted::is(Bug::OvertakenSent);
-            let is_late = inner.dirty.oldest_ms().is_some_and(|since_ms| self.is_late(since_ms));
-            let end = if is_late && alone.is_changed(&inner.attributes) && !planted::is(Bug::OvertakenSent) {
-                0
-            } else if is_overtaken && inner.dirty.end() > alone.length_bytes {
-                alone.length_bytes
-            } else {
+            let Some(dropped) = inner.drop_overtaken(file.session, |since_ms| self.is_late(since_ms)) else {
                 return;
             };
             let error = overtaken(file);
             tracing::error!(inode = file.inode.0, "{error}");
             inner.lose(error);
-            let lost = Overtaken {
-                write: inner.dirty.last_write(),
-                end,
-            };
-            inner.lease.overtaken = Some(lost);
-            inner.dirty.drop_beyond(lost.end)
+            dropped
         };
         self.give_back(file, dropped);
         file.tick();
@@ -349,7 +311,7 @@ impl Mount {
         loop {
             match tokio::time::timeout_at(patience, file.lease_turn.lock()).await {
                 Ok(turn) => return Some(turn),
-                Err(_) if !file.inner.lock().lease.is_unfenced => return None,
+                Err(_) if !file.inner.lock().needs_fence() => return None,
                 // The leader takes a return to mean that a silent holder has been fenced.
                 Err(_) => patience = Instant::now() + LOOK_EVERY,
             }
@@ -359,7 +321,7 @@ impl Mount {
     /// Lets several writes in a row use one lease: passing it on costs as much as hundreds of
     /// writes.
     async fn outwait_burst(file: &FileState) {
-        let progress = |inner: &FileCore| (inner.dirty.last_write(), inner.readers.last_call());
+        let progress = |inner: &FileCore| (inner.dirty().last_write(), inner.readers().last_call());
         loop {
             let (last, call) = {
                 let inner = file.inner.lock();
@@ -367,7 +329,7 @@ impl Mount {
                 // A callback would have to be repeated under the next lease.
                 let is_single = |leased: &Tenure| last <= leased.first_write && call == Some(0);
                 let is_over = |leased: &Tenure| is_single(leased) || Instant::from_std(leased.since).elapsed() >= BURST;
-                if inner.lease.tenure.as_ref().is_none_or(is_over) {
+                if inner.tenure().as_ref().is_none_or(is_over) {
                     return;
                 }
                 (last, call)
@@ -399,7 +361,7 @@ impl Mount {
             match self.session.lease_to_write(&inodes, Instant::now() + LEASE_HELD).await {
                 Ok(grant) => {
                     for file in files.iter().filter(|file| inodes.contains(&file.inode)) {
-                        file.inner.lock().readers.granted(file_use(&grant, file.inode));
+                        file.inner.lock().readers_mut().granted(file_use(&grant, file.inode));
                     }
                     self.session.replace_hold(&inodes, grant.number);
                 }
@@ -441,11 +403,6 @@ fn file_use(grant: &WriteGrant, inode: InodeId) -> FileUse {
     } else {
         FileUse::Closed
     }
-}
-
-fn is_lost(file: &FileState, slab: &Slab) -> bool {
-    let overtaken = file.inner.lock().lease.overtaken;
-    overtaken.is_some_and(|lost| slab.first_write <= lost.write && slab.end() > lost.end)
 }
 
 fn overtaken(file: &FileState) -> Error {

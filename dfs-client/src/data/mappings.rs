@@ -28,14 +28,15 @@ const KERNEL_PATIENCE: Duration = Duration::from_secs(5);
 impl Mount {
     /// Whether this mount will be told before another one changes the file.
     pub(crate) fn hears_of_changes(&self, file: &FileState) -> bool {
-        self.may_buffer(file) || self.session.vouches(&file.inner.lock().attributes)
+        self.may_buffer(file) || self.session.vouches(file.inner.lock().attributes())
     }
 
     /// To be called before the kernel reads pages. Gets the present attributes, so that other
     /// mounts send what they have buffered.
     pub(super) async fn look_before_read(&self, file: &FileState, deadline: Instant) {
         let has_looked = {
-            let watch = &mut file.inner.lock().watch;
+            let mut inner = file.inner.lock();
+            let watch = inner.watch_mut();
             watch.give();
             watch.has_just_looked(self.now_ms())
         };
@@ -59,7 +60,7 @@ impl Mount {
     pub(super) async fn drop_pages_for_others(&self, inode: InodeId, length_bytes: Option<u64>) -> FileUse {
         let file = self.open_file(inode);
         if let Some(file) = &file {
-            file.inner.lock().watch.called_back();
+            file.inner.lock().watch_mut().called_back();
         }
         if !self.session.kernel().is_some_and(|kernel| kernel.is_watched(inode)) {
             return FileUse::Closed;
@@ -73,7 +74,7 @@ impl Mount {
 
     /// Has the kernel write back what programs have stored to their mappings of the file.
     pub(super) async fn collect_stores(&self, file: &Arc<FileState>) {
-        if file.inner.lock().watch.may_have_stores() {
+        if file.inner.lock().watch().may_have_stores() {
             self.refresh_kernel_by(file, None, self.deadline()).await;
         }
     }
@@ -90,7 +91,7 @@ impl Mount {
         if Self::has_outdated_pages(file) {
             return self.refresh_kernel(file, Some(length_bytes)).await;
         }
-        let told_bytes = file.inner.lock().watch.told_bytes.replace(length_bytes);
+        let told_bytes = file.inner.lock().watch_mut().told_bytes.replace(length_bytes);
         if let Some(kernel) = self.session.kernel().filter(|_| told_bytes != Some(length_bytes)) {
             let what = Refresh {
                 drops_pages: false,
@@ -105,8 +106,8 @@ impl Mount {
         let page_drop = {
             let mut inner = file.inner.lock();
             let others = inner.history(file.session).others;
-            inner.watch.told_bytes = length_bytes.or(inner.watch.told_bytes);
-            inner.watch.has_pages().then(|| inner.watch.begin_drop(others))
+            inner.watch_mut().told_bytes = length_bytes.or(inner.watch().told_bytes);
+            inner.watch().has_pages().then(|| inner.watch_mut().begin_drop(others))
         };
         let what = Refresh {
             drops_pages: page_drop.is_some(),
@@ -116,7 +117,7 @@ impl Mount {
         let refreshed = tokio::spawn(async move {
             kernel.refresh(inode, what).await;
             if let Some(page_drop) = page_drop {
-                file.inner.lock().watch.end_drop(page_drop);
+                file.inner.lock().watch_mut().end_drop(page_drop);
             }
         });
         if tokio::time::timeout_at(until, refreshed).await.is_err() {
@@ -130,7 +131,7 @@ impl Mount {
     /// Whether the kernel may have pages from before the last change that is known.
     pub(crate) fn has_outdated_pages(file: &FileState) -> bool {
         let inner = file.inner.lock();
-        inner.watch.is_outdated(inner.history(file.session).others)
+        inner.watch().is_outdated(inner.history(file.session).others)
     }
 
     /// Gives the kernel the file as it is now.

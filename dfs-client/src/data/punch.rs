@@ -49,7 +49,7 @@ impl Mount {
             let length = {
                 let mut inner = file.inner.lock();
                 // The kernel drops the pages of the range only after a success.
-                inner.page_time.doubt();
+                inner.doubt_pages();
                 inner.length()
             };
             match outcome {
@@ -95,7 +95,7 @@ impl Mount {
             self.commit_lengths(file, deadline).await?;
             self.outwait_cut(file, deadline).await?;
             // A chain may have lost something since the sync.
-            let keeps_writes = file.inner.lock().kept.entries().next().is_some();
+            let keeps_writes = file.inner.lock().kept().entries().next().is_some();
             if !keeps_writes || planted::is(Bug::HoleRefilled) {
                 match self.punch_in_cut(file, caller, range.clone(), deadline).await {
                     // Another mount has truncated the file.
@@ -120,7 +120,7 @@ impl Mount {
     ) -> Result<u64> {
         let (length, known) = {
             let inner = file.inner.lock();
-            (inner.attributes.length_bytes, inner.cut())
+            (inner.attributes().length_bytes, inner.cut())
         };
         if range.start >= length {
             return Ok(range.end);
@@ -141,14 +141,7 @@ impl Mount {
             return Err(unexpected_change(file.inode));
         };
         let length = attributes.length_bytes;
-        let cut = {
-            let mut inner = file.inner.lock();
-            inner.learn_own(&attributes);
-            inner.tail = None;
-            inner.generation += 1;
-            inner.growing = None;
-            inner.cut()
-        };
+        let cut = file.inner.lock().cut_begun(&attributes);
         let punched = self.punch_chunks(file, range.start..next, cut, deadline).await;
         // Also after an error. Readers must notice that the file has changed.
         let end = (length, self.session.file_clock.now());

@@ -112,14 +112,14 @@ impl Mount {
         let (pieces, moment) = {
             let inner = file.inner.lock();
             let moment = Moment {
-                generation: inner.generation,
-                foreign: inner.foreign,
+                generation: inner.generation(),
+                foreign: inner.foreign(),
             };
             let overdue_ms = self
                 .now_ms()
                 .saturating_sub(LIVE_WRITER.as_millis() as u64 - OVERDUE_MARGIN_MS);
-            let mut pieces = inner.kept.overdue_pieces(offset, size, overdue_ms);
-            pieces.extend(inner.dirty.pieces(offset, size));
+            let mut pieces = inner.kept().overdue_pieces(offset, size, overdue_ms);
+            pieces.extend(inner.dirty().pieces(offset, size));
             (pieces, moment)
         };
         if covers(&pieces, offset, size) {
@@ -146,7 +146,7 @@ impl Mount {
             let as_of = {
                 let mut inner = file.inner.lock();
                 let history = inner.history(file.session);
-                inner.watch.note_age(history.others);
+                inner.watch_mut().note_age(history.others);
                 (history, self.kernel_pages.ticket())
             };
             let bytes = self.read(handle, offset, size, deadline).await?;
@@ -167,7 +167,7 @@ impl Mount {
     async fn confirm_read(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
         let is_sure = {
             let inner = file.inner.lock();
-            inner.kept.uncommitted_before(inner.cut()).is_empty()
+            inner.kept().uncommitted_before(inner.cut()).is_empty()
         };
         if is_sure {
             return Ok(());
@@ -204,7 +204,7 @@ impl Mount {
             };
             // It may have been fetched before another mount closed the file, and this mount may
             // have learned of that close while it waited.
-            let part = part.filter(|_| file.inner.lock().foreign == moment.foreign);
+            let part = part.filter(|_| file.inner.lock().foreign() == moment.foreign);
             let range = (at - start) as usize..(upto - start) as usize;
             let part = part.filter(|bytes| bytes.len() >= range.end);
             let count = if part.is_some() {
@@ -370,7 +370,7 @@ impl Mount {
         if runs.iter().any(is_news) && self.session.may_grow(file.inode).is_none() {
             // An fsync must cover what its caller may have read, even if no change has announced
             // it.
-            file.inner.lock().unvouched += 1;
+            file.inner.lock().note_unannounced_data();
         }
         plain.truncate(from + part.length);
         if from > 0 {

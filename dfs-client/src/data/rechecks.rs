@@ -38,7 +38,8 @@ impl Mount {
         self.lapses.fetch_add(1, Ordering::AcqRel);
         let mut open: Vec<_> = self.files.lock().open.values().cloned().collect();
         open.sort_by_cached_key(|file| {
-            let watch = &file.inner.lock().watch;
+            let inner = file.inner.lock();
+            let watch = inner.watch();
             (watch.checked_as_of, !watch.has_pages())
         });
         let mount = Arc::clone(self);
@@ -48,7 +49,8 @@ impl Mount {
     /// To be called when a lock was taken: its owner must not see older pages.
     pub(crate) async fn catch_up(&self, file: &Arc<FileState>) {
         let (has_lapsed, has_pages) = {
-            let watch = &file.inner.lock().watch;
+            let inner = file.inner.lock();
+            let watch = inner.watch();
             (
                 watch.checked_as_of != self.lapses.load(Ordering::Acquire),
                 watch.has_pages(),
@@ -94,12 +96,13 @@ impl Mount {
         let (others, length, is_changed) = {
             let inner = file.inner.lock();
             let others = inner.history(file.session).others;
-            (others, inner.length(), others != inner.watch.length_as_of)
+            (others, inner.length(), others != inner.watch().length_as_of)
         };
         if is_changed || Self::has_outdated_pages(file) {
             self.refresh_outdated(file, length).await;
         }
-        let watch = &mut file.inner.lock().watch;
+        let mut inner = file.inner.lock();
+        let watch = inner.watch_mut();
         (watch.length_as_of, watch.checked_as_of) = (others, lapses);
     }
 

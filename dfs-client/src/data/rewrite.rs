@@ -67,11 +67,11 @@ impl Mount {
             self.refresh(file, deadline).await?;
             let (writes, entries, cut) = {
                 let inner = file.inner.lock();
-                let Some(writes) = inner.unsynced.on(chain) else {
+                let Some(writes) = inner.unsynced().on(chain) else {
                     // Another task that waited for the same has done it.
                     return Ok(());
                 };
-                (writes, inner.kept.on(chain), inner.cut())
+                (writes, inner.kept().on(chain), inner.cut())
             };
             // Nobody knows yet what the cut will leave. It may be this mount's own cut.
             if cut.is_cutting() {
@@ -88,7 +88,7 @@ impl Mount {
                     .sync(chain, level, VOUCHES_FOR_NOTHING, whose, deadline)
                     .await;
             }
-            let gaps = file.inner.lock().unsynced.has_gaps(chain);
+            let gaps = file.inner.lock().unsynced().has_gaps(chain);
             let (Some(epoch), false) = (epoch, gaps) else {
                 return Err(refusal);
             };
@@ -118,7 +118,7 @@ impl Mount {
         let is_done = || {
             let mut inner = file.inner.lock();
             inner.confirm_untouched();
-            inner.cut().is_cutting() || inner.kept.uncommitted_before(inner.cut()).is_empty()
+            inner.cut().is_cutting() || inner.kept().uncommitted_before(inner.cut()).is_empty()
         };
         if is_done() {
             return Ok(());
@@ -128,26 +128,26 @@ impl Mount {
             let (by_chain, cut) = {
                 let inner = file.inner.lock();
                 let cut = inner.cut();
-                let chains = inner.kept.uncommitted_before(cut).into_iter().map(|entry| entry.chain);
+                let chains = inner
+                    .kept()
+                    .uncommitted_before(cut)
+                    .into_iter()
+                    .map(|entry| entry.chain);
                 let chains: BTreeSet<ChainId> = chains.collect();
                 // Including what lies on top of them.
-                let all = chains.into_iter().map(|chain| (chain, inner.kept.on(chain)));
+                let all = chains.into_iter().map(|chain| (chain, inner.kept().on(chain)));
                 (all.collect::<Vec<_>>(), cut)
             };
             for (chain, entries) in by_chain {
                 let numbers: Vec<u64> = entries.iter().map(|entry| entry.number).collect();
                 match self.replay(file, chain, entries, cut, deadline).await {
-                    Ok(()) => file.inner.lock().kept.confirmed(&numbers, cut),
+                    Ok(()) => file.inner.lock().kept_mut().confirmed(&numbers, cut),
                     Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
                         self.refresh(file, deadline).await?;
                     }
                     Err(error) if error.code == ErrorCode::UnsyncedLost => {
                         tracing::error!(inode = file.inode.0, "{error}");
-                        let mut inner = file.inner.lock();
-                        inner.kept.lost(&numbers);
-                        inner.tail = None;
-                        inner.generation += 1;
-                        inner.lose(error);
+                        file.inner.lock().lose_kept(&numbers, error);
                     }
                     Err(error) => return Err(error),
                 }
@@ -192,7 +192,7 @@ impl Mount {
             cut,
             deadline,
         };
-        let Some(slabs) = merged(entries, file.inner.lock().dirty.slab_size_bytes) else {
+        let Some(slabs) = merged(entries, file.inner.lock().dirty().slab_size_bytes) else {
             return self.look_for(&replay, entries).await;
         };
         for slab in slabs.values() {
@@ -236,7 +236,7 @@ impl Mount {
                 Fate::There => {}
                 Fate::Cut => {
                     let start = file.layout.block_start(run.chunk, block);
-                    file.inner.lock().kept.overlay((run.chunk, block, start), &base);
+                    file.inner.lock().kept_mut().overlay((run.chunk, block, start), &base);
                     run.leave(block, base.len());
                     run.merge(block, &base);
                     missing.push(BlockCondition { block, version });
@@ -269,14 +269,7 @@ impl Mount {
                         // The run contains what the bases had.
                         bases: Vec::new(),
                     };
-                    let mut inner = file.inner.lock();
-                    inner.kept.rewritten(&rewritten);
-                    // Read-ahead from the meantime lacks it, and so does the kernel's cache. Other
-                    // mounts notice it like any write.
-                    inner.generation += 1;
-                    inner.own_change = None;
-                    inner.rewrites += 1;
-                    inner.note_pending(self.now_ms());
+                    file.inner.lock().rewritten(&rewritten, self.now_ms());
                 }
                 Err(error) if error.code == ErrorCode::ConditionFailed => return Ok(false),
                 Err(error) => return Err(error),

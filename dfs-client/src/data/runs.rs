@@ -162,7 +162,7 @@ impl Mount {
     /// out, so it must be checked again.
     async fn learn_of_cut(&self, file: &FileState, run: &PlannedRun, error: Error, deadline: Instant) -> Result<()> {
         let end = file.layout.block_start(run.chunk, run.first) + run.data.len() as u64;
-        if Self::is_within(file, end) {
+        if file.inner.lock().is_within_right(end) {
             self.refresh(file, deadline).await
         } else {
             Err(error)
@@ -273,7 +273,7 @@ impl Mount {
             let inner = file.inner.lock();
             let start = file.layout.block_start(chunk.index, block);
             // Beyond the end it is useless, because the file was truncated since.
-            if let Some(tail) = &inner.tail
+            if let Some(tail) = inner.tail()
                 && tail.chunk == chunk.index
                 && tail.block == block
                 && start + tail.content.len() as u64 <= inner.stable_length()
@@ -295,15 +295,15 @@ fn note_tail(file: &FileState, run: &PlannedRun, version: ChunkVersion) {
     let short = content.len() < BLOCK_SIZE_BYTES;
     let mut inner = file.inner.lock();
     if short {
-        inner.tail = Some(Tail {
+        inner.set_tail(Some(Tail {
             chunk: run.chunk,
             block: last,
             version,
             content: content.to_vec(),
-        });
-    } else if inner.tail.as_ref().is_some_and(|tail| {
+        }));
+    } else if inner.tail().is_some_and(|tail| {
         tail.chunk == run.chunk && (run.first.0..run.first.0 + run.blocks()).contains(&tail.block.0)
     }) {
-        inner.tail = None;
+        inner.set_tail(None);
     }
 }

@@ -35,7 +35,7 @@ impl Mount {
     pub(super) fn note_start(&self, file: &FileState, chain: ChainId) {
         let (level, now_ms) = (file.write_level, self.now_ms());
         let number = self.next_number();
-        file.inner.lock().unsynced.starts(chain, number);
+        file.inner.lock().unsynced_mut().starts(chain, number);
         self.background.lock().touch(level, chain, now_ms).starts(chain, number);
     }
 
@@ -43,7 +43,10 @@ impl Mount {
     pub(super) fn note_acknowledged(&self, file: &FileState, chain: ChainId, epoch: Epoch) -> u64 {
         let (level, now_ms) = (file.write_level, self.now_ms());
         let number = self.next_number();
-        file.inner.lock().unsynced.acknowledged(chain, number, (epoch, level));
+        file.inner
+            .lock()
+            .unsynced_mut()
+            .acknowledged(chain, number, (epoch, level));
         let mut background = self.background.lock();
         background
             .touch(level, chain, now_ms)
@@ -55,8 +58,11 @@ impl Mount {
     pub(super) fn drop_synced(&self, file: &FileState, inner: &mut FileCore) {
         let background = self.background.lock();
         let level = file.write_level;
-        for (chain, number) in inner.unsynced.drop_durable(|chain| background.durable(level, chain)) {
-            inner.kept.synced(chain, number);
+        for (chain, number) in inner
+            .unsynced_mut()
+            .drop_durable(|chain| background.durable(level, chain))
+        {
+            inner.kept_mut().synced(chain, number);
         }
     }
 
@@ -138,7 +144,7 @@ impl Mount {
         let (files, closed) = {
             let files = self.files.lock();
             let concerned =
-                |file: &&Arc<FileState>| file.write_level == level && file.inner.lock().unsynced.contains(chain);
+                |file: &&Arc<FileState>| file.write_level == level && file.inner.lock().unsynced().contains(chain);
             let open: Vec<_> = files.open.values().filter(concerned).cloned().collect();
             (open, files.closed_on(chain))
         };
@@ -153,17 +159,17 @@ impl Mount {
         for file in files {
             let (writes, errors, rewrites) = {
                 let inner = file.inner.lock();
-                (inner.unsynced.all(), inner.errors.total(), inner.rewrites)
+                (inner.unsynced().all(), inner.errors().total(), inner.rewrites())
             };
             let writes = writes.into_iter().filter(|(on, _)| *on == chain).collect();
             outcome = outcome.and(self.sync_chains(&file, writes, deadline).await);
-            if file.inner.lock().rewrites != rewrites {
+            if file.inner.lock().rewrites() != rewrites {
                 // Mounts that read the file while it lacked the lost data must notice that it has
                 // changed.
                 let reported = self.commit(&file, CommitReason::Passing, None, deadline).await;
                 outcome = outcome.and(reported.map(|_| ()));
             }
-            if file.inner.lock().errors.total() != errors {
+            if file.inner.lock().errors().total() != errors {
                 outcome = outcome.and(Err(lost.clone()));
             }
         }
@@ -204,7 +210,7 @@ impl Mount {
                 return Err(refused);
             }
             let files: Vec<_> = self.files.lock().open.values().cloned().collect();
-            let unreported = files.iter().find_map(|file| file.inner.lock().errors.unreported());
+            let unreported = files.iter().find_map(|file| file.inner.lock().errors().unreported());
             match unreported {
                 Some(error) => Err(error),
                 None => self.background.lock().lost.take().map_or(Ok(()), Err),

@@ -124,7 +124,7 @@ impl Mount {
         length: u64,
         deadline: Instant,
     ) -> Result<Attributes> {
-        let known = || file.inner.lock().attributes.length_bytes;
+        let known = || file.inner.lock().attributes().length_bytes;
         if length < known() {
             return self.cut_once(file, caller, Cut::Shorten(length), deadline).await;
         }
@@ -165,8 +165,7 @@ impl Mount {
         let _lease = self.lease(file, deadline).await?;
         let _turn = self.turn(file, "write beyond the end", deadline).await?;
         self.clear_end(file, deadline).await?;
-        let mut inner = file.inner.lock();
-        inner.cleared_gap = Some((inner.length(), to));
+        file.inner.lock().note_gap_cleared(to);
         Ok(())
     }
 
@@ -194,7 +193,7 @@ impl Mount {
             cut: None,
         };
         match self.session.change(caller, op, deadline).await {
-            Ok(NamespaceChange::Entry { attributes, .. }) => Ok(Some(Self::length_set(file, &attributes))),
+            Ok(NamespaceChange::Entry { attributes, .. }) => Ok(Some(file.inner.lock().length_set(&attributes))),
             Ok(_) => Err(unexpected_change(file.inode)),
             // The hold was lost in the meantime.
             Err(error) if error.code == ErrorCode::StaleCut => Ok(None),
@@ -224,19 +223,7 @@ impl Mount {
         let NamespaceChange::Entry { attributes, .. } = self.session.change(caller, op, deadline).await? else {
             return Err(unexpected_change(inode));
         };
-        Ok(Self::length_set(file, &attributes))
-    }
-
-    /// Takes in the answer to a command that set length and time. The command included every
-    /// pending length.
-    fn length_set(file: &FileState, attributes: &Attributes) -> Attributes {
-        let mut inner = file.inner.lock();
-        inner.generation += 1;
-        inner.made_sparse &= attributes.length_bytes > 0;
-        inner.learn_own(attributes);
-        inner.length_reported();
-        inner.growing = None;
-        inner.view(attributes)
+        Ok(file.inner.lock().length_set(&attributes))
     }
 
     /// Makes sure that nothing lies beyond the end, except what others write from now on. The
@@ -246,13 +233,13 @@ impl Mount {
             return Ok(());
         }
         let began = Instant::now();
-        let mut since = (began, file.inner.lock().attributes.length_bytes);
+        let mut since = (began, file.inner.lock().attributes().length_bytes);
         loop {
             self.commit_lengths(file, deadline).await?;
             self.refresh(file, deadline).await?;
             let (length, cut) = {
                 let inner = file.inner.lock();
-                (inner.attributes.length_bytes, inner.cut())
+                (inner.attributes().length_bytes, inner.cut())
             };
             let end = self.data_end(file, length, deadline).await?;
             if end <= length && !cut.is_cutting() {
@@ -308,21 +295,12 @@ impl Mount {
     /// Fetches the file's present attributes from metadata.
     pub(crate) fn refresh<'a>(&'a self, file: &'a FileState, deadline: Instant) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let look = file.inner.lock().watch.begin_look();
+            let look = file.inner.lock().watch_mut().begin_look();
             let fresh = self.fetch_attributes(file.inode, deadline).await?;
-            Self::learn(file, &fresh);
-            file.inner.lock().watch.end_look(look, self.now_ms());
+            file.inner.lock().learn_fresh(&fresh);
+            file.inner.lock().watch_mut().end_look(look, self.now_ms());
             Ok(())
         })
-    }
-
-    /// Takes in the file's present attributes.
-    pub(super) fn learn(file: &FileState, fresh: &Attributes) {
-        let mut inner = file.inner.lock();
-        if fresh.change > inner.attributes.change {
-            inner.tail = None;
-        }
-        inner.learn(fresh);
     }
 
     /// The chains that may have chunks of a file.
@@ -403,7 +381,7 @@ impl Mount {
                 let kind = CutKind::Truncation { length_bytes };
                 (kind, self.session.file_clock.now(), None)
             }
-            Cut::Garbage(seen) => (CutKind::Garbage, file.inner.lock().attributes.mtime, Some(seen)),
+            Cut::Garbage(seen) => (CutKind::Garbage, file.inner.lock().attributes().mtime, Some(seen)),
         };
         let begin = NamespaceOp::BeginCut {
             inode: file.inode,
@@ -423,16 +401,12 @@ impl Mount {
             };
             let length = attributes.length_bytes;
             let mut inner = file.inner.lock();
-            inner.learn_own(&attributes);
-            inner.tail = None;
-            inner.generation += 1;
-            inner.growing = None;
-            let cut = inner.cut();
+            let cut = inner.cut_begun(&attributes);
             // If others have cut the file since this mount last checked, nothing here is known to
             // have survived that.
             let from = if cut == known.begin() { known } else { cut };
             if matches!(how, Cut::Shorten(_)) {
-                inner.kept.cut_to(length, (from, cut));
+                inner.kept_mut().cut_to(length, (from, cut));
             }
             Ok((length, before_bytes, cut))
         };
@@ -457,10 +431,10 @@ impl Mount {
         let ended = inner.cut();
         match how {
             // What is kept here was acknowledged before the cut and has survived it.
-            Cut::Shorten(_) => inner.kept.cut_to(length, (cut, ended)),
+            Cut::Shorten(_) => inner.kept_mut().cut_to(length, (cut, ended)),
             // This mount's own writes may have been part of the garbage. The next commit checks for
             // them.
-            Cut::Garbage(_) => inner.unclean_end = false,
+            Cut::Garbage(_) => inner.garbage_removed(),
         }
         Ok(attributes)
     }
@@ -482,7 +456,7 @@ impl Mount {
         let NamespaceChange::Entry { attributes, .. } = self.session.change(caller, op, deadline).await? else {
             return Err(unexpected_change(file.inode));
         };
-        Ok(Self::length_set(file, &attributes))
+        Ok(file.inner.lock().length_set(&attributes))
     }
 
     /// Removes what the chunks have from `length` on, up to `before` if it is known, else to the
@@ -621,7 +595,7 @@ impl Mount {
                     let spans = self.chunks.routing().kept_spans(chain, file.write_level);
                     let mut inner = file.inner.lock();
                     inner.found(&file.layout, (chain, index, block), version, &base, &spans);
-                    inner.kept.rewritten(&WrittenRun {
+                    inner.kept_mut().rewritten(&WrittenRun {
                         chunk: index,
                         first: block,
                         blocks: 1,
@@ -666,7 +640,7 @@ impl Mount {
 
     /// Commits every length that the group does not know yet. The caller must hold the commit turn.
     pub(super) async fn commit_lengths(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
-        while file.inner.lock().kept.uncommitted_end() > 0 {
+        while file.inner.lock().kept().uncommitted_end() > 0 {
             self.commit_in_turn(file, CommitReason::Passing, None, deadline).await?;
         }
         Ok(())

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::callback::FileUse;
 use dfs_common::{Error, ErrorCode, InodeId, Level, Result};
 use dfs_file::acknowledged::Written;
@@ -19,7 +18,8 @@ use dfs_file::dirty::{FLUSH_AGE_MS, Slab, SlabIndex};
 use dfs_file::kept::MAX_KEPT_BYTES;
 use dfs_file::kernel_pages::Contents;
 use dfs_file::state::{FileCore, Streak};
-use dfs_file::write_state::{Alone, Need};
+use dfs_file::write_state::Need;
+use dfs_file::writes::Buffered;
 use dfs_net::BoxFuture;
 use dfs_tasks::{contained, trace};
 use tokio::time::Instant;
@@ -121,7 +121,7 @@ impl Mount {
             }
             // Returned once for each late error, because there may be room again. fsync and close
             // report it too.
-            if let Some(error) = file.inner.lock().errors.peek(&mut handle.seen_by_writes.lock())
+            if let Some(error) = file.inner.lock().errors().peek(&mut handle.seen_by_writes.lock())
                 && error.code == ErrorCode::NoSpace
             {
                 return Err(error);
@@ -131,7 +131,8 @@ impl Mount {
             let _user = self.using(file);
             let began = Instant::now();
             let drops = {
-                let watch = &mut file.inner.lock().watch;
+                let mut inner = file.inner.lock();
+                let watch = inner.watch_mut();
                 if origin != Origin::Mapping && handle.mode.is_cached() {
                     watch.give();
                 }
@@ -162,7 +163,7 @@ impl Mount {
                 let put = self.put(handle, writing, &cover)?;
                 if !handle.mode.is_cached() || began.elapsed() > PROMPT {
                     // The kernel may have read the old data again in the meantime.
-                    file.inner.lock().page_time.doubt();
+                    file.inner.lock().doubt_pages();
                 }
                 match put {
                     Put::Done { grown, then } => {
@@ -221,8 +222,8 @@ impl Mount {
         let history = inner.history(file.session);
         if writing.origin != Origin::Mapping {
             if handle.mode.is_cached() {
-                inner.watch.note_age(history.others);
-                if writing.drops.is_some() && inner.watch.last_drop() == writing.drops {
+                inner.watch_mut().note_age(history.others);
+                if writing.drops.is_some() && inner.watch().last_drop() == writing.drops {
                     self.kernel_pages.written(file.inode, offset, data, history);
                 } else {
                     self.kernel_pages.written_while_dropped(file.inode, offset, data.len());
@@ -263,10 +264,10 @@ impl Mount {
         if !matches!(cover, Cover::Waived) && !self.may_buffer(file) {
             return Ok(Put::Uncovered);
         }
-        if !matches!(cover, Cover::Waived) {
-            inner.lease.alone = Some(Alone::of(&inner.attributes, file.session));
-        } else if inner.is_committed() {
-            inner.lease.alone = None;
+        if matches!(cover, Cover::Waived) {
+            inner.note_no_write_right();
+        } else {
+            inner.note_write_right(file.session);
         }
         let streak = if !matches!(cover, Cover::Waived) && !inner.is_committed() && handle.mode.is_cached() {
             Streak::Continues
@@ -284,11 +285,15 @@ impl Mount {
             return Ok(Put::Undrawn);
         }
         let knows_end = || inner.has_clean_end() && self.session.may_grow(file.inode).is_some();
-        if at > length && inner.cleared_gap != Some((length, at)) && !knows_end() {
+        if at > length && !inner.is_gap_cleared(at) && !knows_end() {
             return Ok(Put::Gap);
         }
         let may_call = !matches!(cover, Cover::Waived);
-        if may_call && origin != Origin::Mapping && at < length && !writing.has_called && inner.readers.may_have_pages()
+        if may_call
+            && origin != Origin::Mapping
+            && at < length
+            && !writing.has_called
+            && inner.readers().may_have_pages()
         {
             return Ok(Put::Shared);
         }
@@ -299,19 +304,25 @@ impl Mount {
         }
         then.displaced = (at != offset).then_some(end);
         then.callback = match origin {
-            _ if !may_call || inner.readers.file_use() == FileUse::Closed => None,
-            Origin::Mapping => (inner.readers.may_have_pages() && inner.readers.owe()).then_some(Changed::Mapping),
+            _ if !may_call || inner.readers().file_use() == FileUse::Closed => None,
+            Origin::Mapping => {
+                (inner.readers().may_have_pages() && inner.readers_mut().owe()).then_some(Changed::Mapping)
+            }
             _ if end > length => Some(Changed::Length(end)),
-            _ => inner.readers.may_have_pages().then_some(Changed::Content),
+            _ => inner.readers().may_have_pages().then_some(Changed::Content),
         };
-        inner.cleared_gap = None;
-        inner.made_sparse |= at / BLOCK_SIZE_BYTES as u64 > length.div_ceil(BLOCK_SIZE_BYTES as u64);
-        let now_ms = self.now_ms();
-        let write = |range: Range<usize>| inner.dirty.write(at + range.start as u64, &data[range], now_ms);
-        let grown = changed.into_iter().map(write).sum();
-        inner.note_write(self.session.file_clock.now(), streak);
-        inner.generation += 1;
-        let taken = take_ready(&mut inner, now_ms, u64::MAX);
+        let (now_ms, time) = (self.now_ms(), self.session.file_clock.now());
+        let grown = inner.buffer(
+            Buffered {
+                offset: at,
+                data,
+                changed,
+                streak,
+                time,
+            },
+            now_ms,
+        );
+        let taken = inner.take_ready(now_ms, u64::MAX);
         drop(inner);
         for (index, slab) in taken {
             self.start(file, index, slab, Durability::Later);
@@ -321,7 +332,7 @@ impl Mount {
 
     /// Sends every slab that is full, needed by a drain, or at least this old.
     pub(crate) fn kick(self: &Arc<Self>, file: &Arc<FileState>, age_ms: u64) {
-        let taken = take_ready(&mut file.inner.lock(), self.now_ms(), age_ms);
+        let taken = file.inner.lock().take_ready(self.now_ms(), age_ms);
         for (index, slab) in taken {
             self.start(file, index, slab, Durability::Later);
         }
@@ -357,9 +368,8 @@ impl Mount {
             next = {
                 let chain = file.chain_of(&self.chunks.routing().current(), file.layout.chunk_of(slab.offset()));
                 let mut inner = file.inner.lock();
-                inner.dirty.done(index);
-                inner.generation += 1;
-                let waiting = inner.kept.uncommitted_bytes();
+                inner.slab_done(index);
+                let waiting = inner.kept().uncommitted_bytes();
                 match outcome.and_then(|written| Ok((written, chain?))) {
                     Ok((written, chain)) => {
                         let arrival = Arrival {
@@ -371,7 +381,7 @@ impl Mount {
                             sent_ms,
                         };
                         inner.arrived(arrival, &self.kept_room);
-                        let much = waiting < COMMIT_BYTES && inner.kept.uncommitted_bytes() >= COMMIT_BYTES;
+                        let much = waiting < COMMIT_BYTES && inner.kept().uncommitted_bytes() >= COMMIT_BYTES;
                         let due = inner.is_commit_due(now_ms) && file.commit_turn.try_lock().is_ok();
                         if due || (much && !alone) {
                             self.commit_soon(file);
@@ -384,15 +394,10 @@ impl Mount {
                             file.inode, slab.size_bytes
                         ));
                         tracing::error!(inode = file.inode.0, offset, "{error}");
-                        inner.tail = None;
-                        // The data may have arrived nevertheless.
-                        inner.unclean_end = true;
-                        inner.lose(error);
+                        inner.lose_slab(error);
                     }
                 }
-                let up_to = inner.drain_to;
-                let again = inner.dirty.ready(now_ms, FLUSH_AGE_MS, up_to).contains(&index);
-                if again { inner.dirty.take(index) } else { None }
+                inner.take_again(index, now_ms)
             };
             durability = Durability::Later;
             self.give_back(file, slab.size_bytes);
@@ -459,12 +464,7 @@ impl Mount {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let target = {
-                let mut inner = file.inner.lock();
-                let target = inner.dirty.last_write();
-                inner.drain_to = inner.drain_to.max(target);
-                target
-            };
+            let target = file.inner.lock().begin_drain();
             self.kick(file, FLUSH_AGE_MS);
             self.arrived(file, target, deadline).await
         })
@@ -476,7 +476,7 @@ impl Mount {
             if file
                 .inner
                 .lock()
-                .dirty
+                .dirty()
                 .oldest_write()
                 .is_none_or(|oldest| oldest > target)
             {
@@ -494,13 +494,6 @@ impl Mount {
             }
         }
     }
-}
-
-/// Takes every slab that is full, needed by a drain, or at least this old.
-fn take_ready(inner: &mut FileCore, now_ms: u64, age_ms: u64) -> Vec<(SlabIndex, Arc<Slab>)> {
-    let ready = inner.dirty.ready(now_ms, age_ms, inner.drain_to);
-    let take = |index| inner.dirty.take(index).map(|slab| (index, slab));
-    ready.into_iter().filter_map(take).collect()
 }
 
 pub(crate) fn too_big(file: &FileState, end: u64) -> Error {
