@@ -1,22 +1,19 @@
-//! Finds and reads the cluster's configuration, a single TOML file.
-//!
-//! Paths in it are relative to the file's own directory, so the directory of a node can be copied
-//! to its machine unchanged.
+//! Finds the cluster's configuration, loads the credentials that it names, and changes it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use dfs_client::AdminClient;
+use dfs_client::{AdminClient, config_file};
 use dfs_common::NodeName;
-use dfs_common::config::{ClusterConfig, HostPort, NodeSection, WrapperConfig};
+use dfs_common::config::{ClusterConfig, HostPort, NodeSection};
 use dfs_crypto::certificate::Credentials;
 use dfs_crypto::file::read_text;
 
 use crate::args::ClusterArgs;
 use crate::dev::known;
 use crate::failure::{Failure, Outcome};
-use crate::files::{self, CLUSTER_FILE, TEXT_MAX_BYTES, expand};
+use crate::files::{self, CLUSTER_FILE, TEXT_MAX_BYTES};
 use crate::moment::now;
 use crate::output;
 
@@ -135,37 +132,11 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
 
 /// Reads one file, resolves its host names, and checks all that needs no server.
 pub(crate) fn read(path: &Path) -> Outcome<Loaded> {
-    let failed = |why: String| Failure::new(format!("{}: {why}", path.display()));
-    let absolute = std::path::absolute(path).map_err(|error| failed(error.to_string()))?;
-    let text = read_text(&absolute, TEXT_MAX_BYTES).map_err(|error| failed(format!("cannot be read: {error}")))?;
-    let mut config: ClusterConfig = toml::from_str(&text).map_err(|error| failed(explain(&error, &text)))?;
-    config.cluster_id().map_err(|error| failed(error.detail))?;
-    if config.meta.is_empty() {
-        return Err(failed("names no metadata server ([[meta]] with id and address)".into()));
-    }
-    let directory = absolute.parent().unwrap_or(Path::new("/"));
-    config.credentials = directory.join(expand(config.credentials));
-    if let Some(node) = &mut config.node {
-        for name in [&node.machine, &node.rack, &node.site].into_iter().flatten() {
-            dfs_common::location::check_domain_name(name).map_err(|error| failed(error.detail))?;
-        }
-        node.data = directory.join(expand(node.data.clone()));
-        for file in node.wrapper.iter_mut().flat_map(files_of) {
-            *file = expand(file.clone());
-        }
-    }
-    dfs_net::names::resolve_all(&mut config);
-    Ok(Loaded { path: absolute, config })
-}
-
-/// The files that a wrapper needs.
-pub(crate) fn files_of(wrapper: &mut WrapperConfig) -> Vec<&mut PathBuf> {
-    match wrapper {
-        WrapperConfig::Pkcs11 { module, pin_file, .. } => vec![module, pin_file],
-        WrapperConfig::OpenBao {
-            token_file, ca_file, ..
-        } => ca_file.iter_mut().chain([token_file]).collect(),
-    }
+    let config = config_file::read(path).map_err(|error| Failure::new(error.to_string()))?;
+    Ok(Loaded {
+        path: std::path::absolute(path)?,
+        config,
+    })
 }
 
 /// The node section of a file, with its paths as written. `None` if the file is missing or invalid.
@@ -182,15 +153,6 @@ pub(crate) fn node_of(loaded: &Loaded) -> Outcome<&NodeSection> {
             loaded.path.display()
         ))
     })
-}
-
-/// The error in one line, with the line number in the file. toml's own message has several lines.
-pub(crate) fn explain(error: &toml::de::Error, text: &str) -> String {
-    let line = error
-        .span()
-        .map(|span| text.get(..span.start).unwrap_or(text).matches('\n').count() + 1);
-    let place = line.map_or(String::new(), |line| format!("line {line}: "));
-    format!("{place}{}", error.message().replace('\n', " "))
 }
 
 /// Writes `config` to a file.

@@ -6,6 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
+pub(crate) use dfs_client::config_file::expand;
 
 /// The configuration in the directory of a cluster. It is written last, so a directory that has it
 /// is complete.
@@ -20,27 +21,6 @@ pub(crate) const TEXT_MAX_BYTES: u64 = 1 << 20;
 /// Replaces `path` atomically. It keeps its owner and mode.
 pub(crate) fn replace(path: &Path, content: &str) -> anyhow::Result<()> {
     dfs_crypto::file::replace(path, content.as_bytes()).with_context(|| format!("cannot write {}", path.display()))
-}
-
-/// A path that begins with `~` or `~USER` where no shell has expanded that, unless such a file
-/// exists.
-pub(crate) fn expand(path: PathBuf) -> PathBuf {
-    let mut parts = path.components();
-    let first = parts
-        .next()
-        .map(std::path::Component::as_os_str)
-        // Any other name may be a mount that hangs.
-        .filter(|first| first.as_encoded_bytes().starts_with(b"~") && fs::symlink_metadata(first).is_err());
-    let home = match first.and_then(|first| first.to_str()?.strip_prefix('~')) {
-        Some("") => std::env::home_dir(),
-        Some(user) => nix::unistd::User::from_name(user).ok().flatten().map(|user| user.dir),
-        None => None,
-    };
-    match home {
-        Some(home) if parts.as_path().as_os_str().is_empty() => home,
-        Some(home) => home.join(parts.as_path()),
-        None => path,
-    }
 }
 
 pub(crate) fn make_directory(path: &Path) -> anyhow::Result<()> {

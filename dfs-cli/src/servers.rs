@@ -193,7 +193,7 @@ pub(crate) fn write_successor(
         for needed in node
             .wrapper
             .iter_mut()
-            .flat_map(config::files_of)
+            .flat_map(dfs_client::config_file::files_of)
             .filter(|file| file.is_relative())
         {
             // It may exist only on the old machine, and the server names it then.

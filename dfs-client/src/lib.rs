@@ -1,4 +1,5 @@
-//! A client of dfs without a mount. It reads and writes files by inode number over the network.
+//! A client of dfs without a mount. Most programs need only [`fs::FileSystem`], which works by
+//! path. [`Client`] works by inode number, and has everything that a mount needs:
 //!
 //! ```no_run
 //! use dfs_client::{Client, ClientOptions, IfExists, OpenMode, SyncScope};
@@ -57,10 +58,13 @@ pub mod admin;
 mod chunks;
 mod client;
 mod clock;
+#[doc(hidden)]
+pub mod config_file;
 pub mod conflicts;
 mod data;
 mod earlier;
 mod executing;
+pub mod fs;
 mod kernel;
 mod keys;
 mod listing;

@@ -373,8 +373,11 @@ fn messages_encode_to_their_golden_bytes() {
         },
     );
     golden.message("namespace-return-locks", &NamespaceOp::ReturnLocks { inode, locks });
-    let (epoch, inodes) = (dfs_common::HoldEpoch(2), vec![inode]);
-    golden.message("namespace-return-holds", &NamespaceOp::ReturnHolds { epoch, inodes });
+    let returned = NamespaceOp::ReturnHolds {
+        epoch: dfs_common::HoldEpoch(2),
+        inodes: vec![inode],
+    };
+    golden.message("namespace-return-holds", &returned);
     golden.message("audit-sign", &MetaRequest::Audit(AuditRequest::Sign { records: 15 }));
     let (first, segments) = (3, vec![b"a segment".to_vec()]);
     let answer = AuditAnswer::Segments { first, segments };

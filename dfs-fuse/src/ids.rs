@@ -67,14 +67,8 @@ impl Ids {
         self.in_cluster(convert::caller(request))
     }
 
-    /// A caller outside the map acts as the host itself.
     pub(crate) fn in_cluster(&self, local: Caller) -> Caller {
-        let Some(host) = &self.0 else { return local };
-        let uid = host.map.uids.to_cluster(local.uid);
-        Caller {
-            uid: uid.unwrap_or(host.uid),
-            gid: uid.and(host.map.gids.to_cluster(local.gid)).unwrap_or(host.gid),
-        }
+        self.0.as_ref().map_or(local, |host| local.on(host))
     }
 
     pub(crate) fn local_gid(&self, gid: u32) -> u32 {

@@ -47,6 +47,12 @@ const ALL: &[Long] = &[
         run: |more| harness("turnover", more),
     },
     Long {
+        name: "changes",
+        takes: "2 min",
+        what: "10,000 durable metadata changes a second by four users of the library, with p99 below 50 ms",
+        run: |more| harness("changes", more),
+    },
+    Long {
         name: "seeds",
         takes: "some hours",
         what: "100,000 seeds of the simulator",

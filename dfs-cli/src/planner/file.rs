@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use dfs_client::config_file::explain;
 use dfs_planner::Topology;
 
-use crate::config::explain;
 use crate::failure::{Failure, Outcome};
 
 /// Largest topology file. Ten thousand nodes take 2 MiB; the planner refuses that many, and its

@@ -24,6 +24,8 @@ pub(crate) enum Reason {
     NotInThisMode(InodeId),
     #[error("a program runs from inode {0}; replace the file instead")]
     ProgramRuns(InodeId),
+    #[error("a file is opened for reading or writing, and only writing may create or truncate it")]
+    OpenOptions,
     #[error("fallocate of an empty range, or of one that ends beyond the largest offset")]
     NoRange,
     #[error("fallocate of {wanted} more bytes: only {free} are free")]
@@ -137,7 +139,7 @@ impl dfs_common::Reason for Reason {
         match self {
             Self::NoHandle(_) | Self::NotForReading(_) | Self::NotForWriting(_) => ErrorCode::BadHandle,
             Self::IsDirectory(_) => ErrorCode::IsDirectory,
-            Self::NotRegular(_) | Self::NoRange => ErrorCode::InvalidArgument,
+            Self::NotRegular(_) | Self::NoRange | Self::OpenOptions => ErrorCode::InvalidArgument,
             Self::NoRights(_) | Self::NotInThisMode(_) => ErrorCode::AccessDenied,
             Self::ProgramRuns(_) => ErrorCode::TextBusy,
             Self::NoSpace { .. } => ErrorCode::NoSpace,
