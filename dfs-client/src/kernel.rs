@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dfs_common::InodeId;
+use dfs_common::{InodeId, ValidName};
 use dfs_net::BoxFuture;
 
 /// What is outdated in the kernel, besides the attributes of a file.
@@ -20,6 +20,17 @@ pub trait KernelCache: Send + Sync {
     /// Drops the attributes of an inode. `false`: the kernel does not know the inode, or it has an
     /// answer that it has not read yet. This may block for a moment.
     fn drop_attributes(&self, inode: InodeId) -> bool;
+
+    /// Whether [`KernelCache::expire_names`] works.
+    fn can_expire_names(&self) -> bool {
+        false
+    }
+
+    /// Makes the kernel look up these names in these directories again before it uses them. Waits
+    /// for the calls that have locked the directories. `false`: it has failed.
+    fn expire_names(self: Arc<Self>, _names: Vec<(InodeId, ValidName)>) -> BoxFuture<'static, bool> {
+        Box::pin(std::future::ready(false))
+    }
 
     /// Drops the pages of a file, after writing back those that programs have changed through
     /// mappings. Waits for reads and writes of these pages that are in progress.

@@ -12,7 +12,7 @@ const MAX_BACKGROUND: u16 = 256;
 /// The features that every mount asks for, each with what programs notice on a kernel without it.
 /// The writeback cache is not among them: the client buffers writes itself, and only it can keep
 /// mounts coherent.
-const WANTED: [(InitFlags, &str); 15] = [
+const WANTED: [(InitFlags, &str); 16] = [
     (InitFlags::FUSE_ASYNC_READ, "reads are slower"),
     (InitFlags::FUSE_BIG_WRITES, "writes are slower"),
     (InitFlags::FUSE_MAX_PAGES, "appends are atomic only up to 128 KiB"),
@@ -35,6 +35,10 @@ const WANTED: [(InitFlags, &str); 15] = [
     ),
     (InitFlags::FUSE_POSIX_LOCKS, "fcntl locks bind only this mount"),
     (InitFlags::FUSE_FLOCK_LOCKS, "flock binds only this mount"),
+    (
+        InitFlags::FUSE_HAS_EXPIRE_ONLY,
+        "stat is slower while other mounts are connected",
+    ),
     (InitFlags::FUSE_CACHE_SYMLINKS, "following a symlink is slower"),
     (InitFlags::FUSE_EXPORT_SUPPORT, "the mount cannot be exported by NFS"),
 ];
@@ -102,10 +106,13 @@ mod tests {
 
     #[test]
     fn what_linux_6_1_lacks_is_named() {
-        let offered = InitFlags::all() - InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP;
+        let offered = InitFlags::all() - InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP - InitFlags::FUSE_HAS_EXPIRE_ONLY;
         let lines = missing(AccessLists::Obeyed, offered, 37);
         assert!(lines[0].contains("FUSE_DIRECT_IO_ALLOW_MMAP") && lines[0].contains("ENODEV"));
-        assert!(lines.len() == 2 && lines[1].contains("FUSE_STATX"), "{lines:?}");
+        assert!(
+            lines.len() == 3 && lines[1].contains("EXPIRE_ONLY") && lines[2].contains("FUSE_STATX"),
+            "{lines:?}"
+        );
         assert_eq!(missing(AccessLists::Obeyed, InitFlags::all(), 39), [""; 0]);
     }
 }

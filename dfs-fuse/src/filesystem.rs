@@ -8,16 +8,17 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use dfs_client::{Client, SyncScope};
 use dfs_common::wire::namespace::{Caller, SetAttributes};
 use dfs_common::{InodeId, Result, ValidName};
 use fuser::{
-    AccessFlags, BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, Filesystem, INodeNo, IoctlFlags, KernelConfig,
-    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus,
-    ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx, ReplyWrite,
-    ReplyXattr, Request, StatxMask, TimeOrNow, WriteFlags,
+    AccessFlags, BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, Filesystem, INodeNo, InitFlags, IoctlFlags,
+    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
+    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx,
+    ReplyWrite, ReplyXattr, Request, StatxMask, TimeOrNow, WriteFlags,
 };
 use tokio::runtime::Handle;
 
@@ -34,6 +35,7 @@ use crate::transfer::Transfer;
 pub(crate) struct Adapter {
     lists: AccessLists,
     root: InodeId,
+    kernel: Arc<Kernel>,
     handlers: Handlers,
 }
 
@@ -48,6 +50,7 @@ impl Adapter {
         Self {
             lists,
             root: client.root(),
+            kernel: Arc::clone(&kernel),
             handlers: Handlers::new(client, runtime, kernel, lists, times),
         }
     }
@@ -80,6 +83,8 @@ const fn asker(handle: Option<FileHandle>) -> Asker {
 impl Filesystem for Adapter {
     fn init(&mut self, _request: &Request, config: &mut KernelConfig) -> io::Result<()> {
         capabilities::negotiate(config, self.lists);
+        let expires_names = config.capabilities().contains(InitFlags::FUSE_HAS_EXPIRE_ONLY);
+        self.kernel.expires_names.store(expires_names, Ordering::Release);
         Ok(())
     }
 

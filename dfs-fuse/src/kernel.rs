@@ -1,14 +1,14 @@
-//! Brings the kernel's cache up to date: its attributes, and the pages and lengths of open files.
+//! Brings the kernel's cache up to date: names, attributes, and open files' pages and lengths.
 
 use std::fs::File;
 use std::ops::Range;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use dfs_client::{KernelCache, Refresh};
-use dfs_common::InodeId;
+use dfs_common::{InodeId, ValidName};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::oneshot;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -40,6 +40,9 @@ const EARLIER_READS: u32 = 16;
 /// How long the reads that delay the report of a close are waited for.
 const READS_PATIENCE: Duration = Duration::from_secs(2);
 
+/// How many threads that have lately looked up names are remembered.
+const LOOKUP_THREADS: usize = 32;
+
 /// What is known once the mount exists.
 #[derive(Debug)]
 pub(crate) struct Device {
@@ -60,6 +63,10 @@ pub(crate) struct Kernel {
     threads: OnceLock<Vec<u32>>,
     /// Lookups that wait for the cluster. Nobody knows yet which files they are about.
     lookups: AtomicU32,
+    /// Threads that got answers to lookups, each in the slot of its number.
+    lookup_threads: [AtomicU32; LOOKUP_THREADS],
+    /// The kernel has `FUSE_HAS_EXPIRE_ONLY`.
+    pub(crate) expires_names: AtomicBool,
     pub(crate) files: Arc<OpenFiles>,
     pub(crate) recent: Arc<Recent>,
 }
@@ -81,6 +88,8 @@ impl Kernel {
             device: OnceLock::new(),
             threads: OnceLock::new(),
             lookups: AtomicU32::new(0),
+            lookup_threads: Default::default(),
+            expires_names: AtomicBool::new(false),
             files: Arc::default(),
             recent: Arc::default(),
         }
@@ -93,6 +102,16 @@ impl Kernel {
     pub(crate) fn look_up(self: &Arc<Self>) -> Lookup {
         self.lookups.fetch_add(1, Ordering::AcqRel);
         Lookup(Arc::clone(self))
+    }
+
+    /// A lookup that confirms a cached name has no lock, so it can undo an expiry until it has run.
+    pub(crate) fn note_lookup_by(&self, thread: u32) {
+        self.lookup_threads[thread as usize % LOOKUP_THREADS].store(thread, Ordering::Release);
+    }
+
+    /// The kernel's number for an inode.
+    fn number(&self, inode: InodeId) -> InodeId {
+        if inode == self.root { InodeId::ROOT } else { inode }
     }
 
     fn device(&self) -> Option<Arc<File>> {
@@ -230,9 +249,28 @@ fn has_requests(device: &File) -> bool {
 
 impl KernelCache for Kernel {
     fn drop_attributes(&self, inode: InodeId) -> bool {
-        let inode = if inode == self.root { InodeId::ROOT } else { inode };
         self.device()
-            .is_some_and(|device| notifications::drop_attributes(&device, inode))
+            .is_some_and(|device| notifications::drop_attributes(&device, self.number(inode)))
+    }
+
+    fn can_expire_names(&self) -> bool {
+        self.expires_names.load(Ordering::Acquire) && self.device.get().is_some_and(|device| device.may_wait)
+    }
+
+    fn expire_names(self: Arc<Self>, names: Vec<(InodeId, ValidName)>) -> Pin<Box<dyn Future<Output = bool> + Send>> {
+        Box::pin(async move {
+            let threads = self.lookup_threads.iter().map(|thread| thread.load(Ordering::Acquire));
+            for thread in threads.filter(|&thread| thread != 0).collect::<Vec<_>>() {
+                processes::has_run(thread).await;
+            }
+            let Some(device) = self.device_to_wait() else {
+                return false;
+            };
+            let expire = move |(directory, name)| notifications::expire_name(&device, self.number(directory), &name);
+            spawn_blocking(move || names.into_iter().all(expire))
+                .await
+                .unwrap_or(false)
+        })
     }
 
     fn drop_pages(&self, inode: InodeId) {

@@ -6,13 +6,17 @@ use std::io::Write;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 
-use dfs_common::InodeId;
+use dfs_common::{InodeId, ValidName};
 
-/// `FUSE_NOTIFY_INVAL_INODE` and `FUSE_NOTIFY_STORE`.
+/// `FUSE_NOTIFY_INVAL_INODE`, `FUSE_NOTIFY_INVAL_ENTRY` and `FUSE_NOTIFY_STORE`.
 const INVALIDATE_INODE: i32 = 2;
+const INVALIDATE_ENTRY: i32 = 3;
 const STORE: i32 = 4;
 
-/// Both have a `fuse_out_header` and three words.
+/// `FUSE_EXPIRE_ONLY`. Without it, the kernel would also detach what is mounted on the name.
+const EXPIRE_ONLY: u32 = 1;
+
+/// A `fuse_out_header` and three words.
 const NOTIFICATION_BYTES: u32 = 40;
 
 fn notification(code: i32, data_bytes: u32, inode: InodeId, offset: i64, last_word: [u8; 8]) -> Vec<u8> {
@@ -42,6 +46,25 @@ pub(crate) fn drop_pages(mut device: &File, inode: InodeId, range: Range<u64>) {
     // A length of 0 means up to the end.
     let length = i64::try_from(range.end).map_or(0, |end| end - offset);
     let _ = device.write_all(&notification(INVALIDATE_INODE, 0, inode, offset, length.to_ne_bytes()));
+}
+
+/// The kernel looks the name up again before it uses it. This waits for the directory's lock.
+/// Returns whether the name is expired or unknown.
+pub(crate) fn expire_name(mut device: &File, directory: InodeId, name: &ValidName) -> bool {
+    let (name, name_bytes) = (name.as_bytes(), name.as_bytes().len() as u32);
+    // The header and two words, then the name with a NUL.
+    let bytes = [
+        &(32 + name_bytes + 1).to_ne_bytes()[..],
+        &INVALIDATE_ENTRY.to_ne_bytes(),
+        &0_u64.to_ne_bytes(),
+        &directory.get().to_ne_bytes(),
+        &name_bytes.to_ne_bytes(),
+        &EXPIRE_ONLY.to_ne_bytes(),
+        name,
+        &[0],
+    ];
+    let error = device.write_all(&bytes.concat()).err();
+    error.is_none_or(|error| error.kind() == std::io::ErrorKind::NotFound)
 }
 
 /// Raises the kernel's length of a file to at least this, and changes no content. This waits for

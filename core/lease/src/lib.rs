@@ -48,6 +48,6 @@ pub use cache::{Asked, Changed, NamespaceCache, RunHeard};
 pub use call::{Call, CallState};
 pub use grant::{KEPT, ToWrite};
 pub use listings::Page;
-pub use shown::{Outdated, Shown};
+pub use shown::{Name, Outdated, Shown};
 pub use table::{Claim, HoldWait, LeaseTable, ReadMark, Restriction, Trust, Wait};
 pub use writes::WriteLeases;

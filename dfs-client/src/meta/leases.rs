@@ -30,14 +30,6 @@ pub(super) struct Inner {
     pub(super) joining: Option<Joining>,
 }
 
-impl Inner {
-    fn renamed(&mut self, op: &NamespaceOp) {
-        if let NamespaceOp::Rename { .. } = op {
-            self.shown.renamed();
-        }
-    }
-}
-
 /// See the module.
 #[derive(Default)]
 pub(crate) struct Leases {
@@ -99,6 +91,7 @@ impl Leases {
 
     pub(super) fn changed(
         &self,
+        now_ms: u64,
         asked: Asked,
         op: &NamespaceOp,
         answer: Option<Changed<'_>>,
@@ -106,16 +99,16 @@ impl Leases {
     ) {
         let mut inner = self.inner.lock();
         inner.cache.changed(asked, op, answer, is_held);
-        inner.renamed(op);
+        inner.shown.changed_here(now_ms, op);
     }
 
     /// This mount has changed something that it holds, without the leader.
-    pub(super) fn changed_here(&self, op: &NamespaceOp) {
+    pub(super) fn changed_here(&self, now_ms: u64, op: &NamespaceOp) {
         let mut inner = self.inner.lock();
         op.parents()
             .chain(op.subject())
             .for_each(|inode| inner.cache.forget(inode));
-        inner.renamed(op);
+        inner.shown.changed_here(now_ms, op);
     }
 
     /// Drops what is cached of inodes that this mount holds from now on.
@@ -152,10 +145,10 @@ impl Leases {
         self.inner.lock().shown.changed(now_ms, inodes)
     }
 
-    /// When the kernel will have forgotten everything.
-    pub(super) fn all_forgotten_ms(&self) -> u64 {
+    /// Everything that the kernel may have.
+    pub(super) fn all_shown(&self, now_ms: u64) -> Outdated {
         self.answers_have_arrived();
-        self.inner.lock().shown.all_forgotten_ms()
+        self.inner.lock().shown.all(now_ms)
     }
 
     /// Waits for the answers that are on their way to the kernel.

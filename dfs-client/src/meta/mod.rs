@@ -20,12 +20,13 @@ mod returning;
 mod search;
 mod sequence;
 mod session;
+mod showing;
 mod statahead;
 mod writing;
 
 pub(crate) use buffers::Buffers;
-pub use caching::Showing;
 pub(crate) use leader::Leader;
+pub use showing::Showing;
 
 pub(crate) use reason::{mismatch, unexpected};
 pub(crate) use search::LeaderSearch;

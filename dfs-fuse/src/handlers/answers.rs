@@ -83,6 +83,7 @@ impl Answers {
     /// Answers a lookup.
     pub(super) fn found(&self, reply: ReplyEntry, thread: u32, place: Place<'_>, found: Result<Attributes, Errno>) {
         let (parent, name) = place;
+        self.kernel.note_lookup_by(thread);
         let has_moved = |inode| self.names.lock().has_moved(Instant::now(), thread, place, inode);
         match found {
             Ok(attributes) if has_moved(attributes.inode) && moved::is_renaming(thread) => {

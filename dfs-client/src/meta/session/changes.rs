@@ -112,7 +112,7 @@ impl Session {
                 if let Some(outcome) = self.ahead.change(self, caller, &op, &terms, deadline).await {
                     // The cached attributes are older than this change.
                     if outcome.is_ok() {
-                        self.leases.changed_here(&op);
+                        self.leases.changed_here(self.now_ms(), &op);
                     }
                     return outcome;
                 }
