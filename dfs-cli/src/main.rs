@@ -5,80 +5,53 @@
 //! stderr, and ends with one of the exit codes of [`failure::Code`].
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "rules for the product"))]
 
-mod access;
 mod addresses;
-mod again;
 mod args;
 mod audit;
 mod bench;
 mod bundle;
-mod chain;
-mod chunks;
+mod cluster;
 mod compliance;
 mod config;
 mod conflicts;
-mod console;
-mod credentials;
-mod daemon;
 mod dev;
-mod disks;
 mod failure;
 mod files;
-mod guard;
-mod health;
 mod help;
 mod import;
 mod init;
 #[cfg(test)]
 mod interface;
 mod keys;
-mod lateness;
-mod lease;
-mod lock;
-mod log_bound;
-mod log_file;
-mod log_line;
+mod logging;
 mod machine;
 mod members;
-mod metrics;
 mod moment;
 mod mount_work;
 mod mounting;
-mod moves;
 mod names;
-mod node;
+mod namespace;
 mod observe;
 mod output;
-mod place;
 mod planner;
-mod policy;
 mod principals;
-mod process;
 mod profile;
 mod program;
-mod quota;
-mod resync;
-mod running;
-mod runtime;
-mod scrape;
-mod scrub;
-mod serve;
-mod servers;
-mod session;
+mod server;
 mod sla;
-mod status;
-mod stopping;
-mod swap;
-mod sync;
-mod token;
-mod trash;
-mod verify;
-mod volume;
+mod system;
 
 use dfs_allocator as _;
 
 use crate::args::{Cli, DebugVerb, Verb};
+use crate::cluster::{chain, chunks, health, node, resync, scrub, servers, session, status, verify};
 use crate::failure::{Code, Failure, Outcome};
+use crate::members::credentials;
+use crate::mounting::guard;
+use crate::namespace::{access, lease, lock, policy, quota, sync, trash, volume};
+use crate::observe::console;
+use crate::principals::token;
+use crate::server::serve;
 
 fn main() -> std::process::ExitCode {
     // Only the owner may read data, logs and credentials, whatever the shell's umask is.

@@ -14,8 +14,8 @@ use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use crate::args::{Cli, Verb};
 use crate::failure::{Code, Failure, Outcome};
-use crate::log_bound::{Bounded, Lines};
-use crate::log_file::LogFile;
+use crate::logging::bound::{Bounded, Lines};
+use crate::logging::file::LogFile;
 use crate::{help, mounting, output};
 
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>, command: fn(&Cli) -> Outcome) -> ExitCode {

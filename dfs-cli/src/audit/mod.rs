@@ -22,7 +22,7 @@ use crate::args::{AuditVerb, ShowArgs};
 use crate::config;
 use crate::failure::Outcome;
 use crate::output;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 #[derive(Debug, Serialize)]
 struct SettingsView {

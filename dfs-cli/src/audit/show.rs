@@ -13,8 +13,8 @@ use crate::args::{Format, ShowArgs};
 use crate::config;
 use crate::failure::{Code, Failure, Outcome};
 use crate::moment::{Moment, now};
+use crate::namespace::place::{Place, Use};
 use crate::output;
-use crate::place::{Place, Use};
 
 /// Interval between requests for new records.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);

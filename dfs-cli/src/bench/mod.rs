@@ -15,7 +15,8 @@ use workload::{Stopped, Workload};
 use crate::args::BenchArgs;
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Table};
-use crate::{runtime, serve};
+use crate::server::serve;
+use crate::system::runtime;
 
 /// What `-o json` prints and `--compare` reads. The names are an interface.
 #[derive(Debug, Serialize, Deserialize)]

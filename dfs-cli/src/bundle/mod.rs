@@ -20,8 +20,10 @@ use tokio::task::JoinHandle;
 use crate::args::BundleArgs;
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
-use crate::running::{self, Running};
-use crate::{files, mounting, output, runtime, scrape};
+use crate::observe::scrape;
+use crate::system::running::{self, Running};
+use crate::system::runtime;
+use crate::{files, mounting, output};
 
 /// What this program is asked about the cluster.
 const QUESTIONS: [(&str, &[&str]); 8] = [

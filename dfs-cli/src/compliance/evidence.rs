@@ -8,10 +8,10 @@ use serde::{Serialize, Serializer};
 
 use super::controls::Section;
 use super::facts::{Facts, Shown};
-use crate::access::{rule, verbs};
+use crate::cluster::scrub::outcome_text;
 use crate::names::{meta_name, storage_name};
+use crate::namespace::access::{rule, verbs};
 use crate::output::{bytes, utc};
-use crate::scrub::outcome_text;
 
 /// Findings in a report. The command beside them shows the others.
 const ROWS_MAX: usize = 200;

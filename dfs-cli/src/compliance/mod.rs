@@ -12,7 +12,7 @@ use crate::config;
 use crate::failure::{Failure, Outcome};
 use crate::moment::now;
 use crate::output;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 pub(crate) fn run(verb: &ComplianceVerb) -> Outcome {
     let ComplianceVerb::Report(arguments) = verb;

@@ -11,10 +11,10 @@ mod view;
 use dfs_common::{ConflictId, ErrorCode};
 
 use crate::args::{ClusterArgs, ConflictsVerb, Format, ShowArgs};
+use crate::cluster::status;
 use crate::failure::{Failure, Outcome};
 use crate::output;
-use crate::runtime::block_on;
-use crate::status;
+use crate::system::runtime::block_on;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Listed {

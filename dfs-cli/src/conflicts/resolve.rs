@@ -18,8 +18,8 @@ use crate::config;
 use crate::failure::{Code, Failure, Outcome};
 use crate::mounting;
 use crate::output;
-use crate::runtime::block_on;
-use crate::serve::on_signal;
+use crate::server::serve::on_signal;
+use crate::system::runtime::block_on;
 
 /// Interval between two rounds of `--watch`.
 const LOOK: Duration = Duration::from_secs(5);

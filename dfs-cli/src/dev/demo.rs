@@ -17,10 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::layout::DevCluster;
 use crate::args::Format;
+use crate::config;
 use crate::failure::{Code, Failure, Outcome};
 use crate::output::{self, Table};
-use crate::runtime::block_on;
-use crate::{config, serve};
+use crate::server::serve;
+use crate::system::runtime::block_on;
 
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
@@ -88,7 +89,7 @@ pub(super) fn run(cluster: &DevCluster, format: Format) -> Outcome {
 }
 
 /// Continues a paused process, whatever ends the demonstration.
-struct Continue(crate::process::Process);
+struct Continue(crate::system::process::Process);
 
 impl Drop for Continue {
     fn drop(&mut self) {
@@ -97,7 +98,7 @@ impl Drop for Continue {
 }
 
 fn is_healthy(status: &ClusterStatus) -> bool {
-    crate::status::view(status).health == dfs_health::Health::Ok
+    crate::cluster::status::view(status).health == dfs_health::Health::Ok
 }
 
 /// When the status first showed each of these, since `begun`.

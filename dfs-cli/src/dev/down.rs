@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use super::layout::{DevCluster, MOUNT};
 use crate::failure::{Code, Failure, Outcome};
 use crate::mounting;
-use crate::process::Process;
+use crate::system::process::Process;
 
 /// Time for the mount to write its remaining data: the client's own deadline and a margin.
 const DRAIN_BOUND: Duration = Duration::from_secs(35);

@@ -15,7 +15,7 @@ use crate::config;
 use crate::failure::{Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE};
 use crate::output::{self, Table};
-use crate::process::Process;
+use crate::system::process::Process;
 
 /// Name of the process that serves the mount.
 pub(super) const MOUNT: &str = "mount";

@@ -21,13 +21,15 @@ use rustix::process::Signal;
 
 use super::layout::{self, DevCluster, DevNode, MOUNT};
 use super::{known, ports};
-use crate::daemon::{self, Log};
+use crate::cluster::status;
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
 use crate::init::{self, Member, Members};
 use crate::mounting;
-use crate::process::{self, Process};
-use crate::{config, files, output, runtime, status};
+use crate::system::daemon::{self, Log};
+use crate::system::process::{self, Process};
+use crate::system::runtime;
+use crate::{config, files, output};
 
 /// Longest time from the first process to a mounted and healthy cluster.
 const UP_BOUND: Duration = Duration::from_secs(15);

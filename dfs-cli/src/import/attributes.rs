@@ -19,7 +19,7 @@ use super::directory::path_of;
 use super::tally::Problem;
 use super::walk::Entry;
 use crate::args::ImportArgs;
-use crate::place;
+use crate::namespace::place;
 
 /// A directory of the target hands these down, so a copy may have one that its original lacks.
 const ACLS: [&str; 2] = ["system.posix_acl_access", "system.posix_acl_default"];

@@ -39,7 +39,9 @@ use self::tally::{Amount, Problem, ProblemView, Tally};
 use self::walk::{Entry, Visitor, walk};
 use crate::args::ImportArgs;
 use crate::failure::{Code, Failure, Outcome};
-use crate::{files, output, place, runtime, sync};
+use crate::namespace::{place, sync};
+use crate::system::runtime;
+use crate::{files, output};
 
 #[derive(Debug, Serialize)]
 struct Report {

@@ -21,12 +21,12 @@ use tempfile::TempDir;
 
 use crate::args::TiedArgs;
 use crate::config::{self, Loaded};
-use crate::daemon::{self, Log};
 use crate::dev::ports;
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
 use crate::output;
-use crate::process::Process;
+use crate::system::daemon::{self, Log};
+use crate::system::process::Process;
 
 /// The servers of an import that was killed need this long to end.
 const STOP_BOUND: Duration = Duration::from_secs(10);

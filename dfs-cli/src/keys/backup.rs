@@ -16,8 +16,8 @@ use crate::args::BackupArgs;
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::members::login::read_new_passphrase;
+use crate::namespace::place::Place;
 use crate::output::{self, Table};
-use crate::place::Place;
 use crate::{init, mounting};
 
 #[derive(Debug, Serialize)]

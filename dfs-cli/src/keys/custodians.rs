@@ -8,7 +8,7 @@ use dfs_crypto::{MasterKey, Recipient};
 use super::snapshot::Snapshot;
 use crate::args::{ClusterArgs, CustodiansVerb};
 use crate::failure::{Code, Failure, Outcome};
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 use crate::{config, files, init, output};
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -12,7 +12,7 @@ pub(crate) use retire::shred;
 
 use crate::args::KeysVerb;
 use crate::failure::Outcome;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 pub(crate) fn run(verb: &KeysVerb) -> Outcome {
     match verb {
@@ -30,7 +30,7 @@ pub(crate) fn run(verb: &KeysVerb) -> Outcome {
         }
         KeysVerb::Backup(arguments) => block_on(backup::run(arguments)),
         KeysVerb::Restore(arguments) => restore::run(arguments),
-        KeysVerb::Server(verb) => crate::servers::run(dfs_common::Role::Keys, verb),
+        KeysVerb::Server(verb) => crate::cluster::servers::run(dfs_common::Role::Keys, verb),
         KeysVerb::Custodians(verb) => custodians::run(verb),
         KeysVerb::Setup {
             directory,

@@ -10,11 +10,12 @@ use dfs_crypto::{CertificateAuthority, Keyring, Recipient, RootKey, passphrase};
 use dfs_keys::backup::{Backup, Contents};
 
 use crate::args::RestoreArgs;
+use crate::cluster::servers;
 use crate::config::{self, ADMIN_CREDENTIALS};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE};
 use crate::members::login::read_passphrase;
-use crate::{init, moment, output, servers};
+use crate::{init, moment, output};
 
 pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
     let moves = init::parse_members(&arguments.keys)?;

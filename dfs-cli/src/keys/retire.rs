@@ -17,8 +17,8 @@ use super::show::describe;
 use super::snapshot::{Snapshot, find_volume};
 use crate::args::{ClusterArgs, ShredArgs};
 use crate::failure::{Code, Failure, Outcome};
-use crate::place::{Place, Use};
-use crate::runtime::block_on;
+use crate::namespace::place::{Place, Use};
+use crate::system::runtime::block_on;
 use crate::{config, output};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);

@@ -11,7 +11,7 @@ use dfs_common::{ErrorCode, InodeId, MetaId, Result, VolumeId};
 use crate::args::ClusterArgs;
 use crate::config;
 use crate::failure::{Failure, Outcome};
-use crate::place::{Place, Use};
+use crate::namespace::place::{Place, Use};
 
 pub(super) struct Snapshot(pub(super) BTreeMap<MetaId, Result<KeyServerStatus>>);
 

@@ -16,7 +16,7 @@ use crate::args::BootstrapArgs;
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
 use crate::init::{self, Member, Members};
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 use crate::{config, files, output};
 
 const GROUP_SIZE: u16 = 3;

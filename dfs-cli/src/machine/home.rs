@@ -48,7 +48,7 @@ impl Home {
         } else {
             nodes.clone()
         };
-        crate::disks::check_mounted(&servers)?;
+        crate::server::disks::check_mounted(&servers)?;
         files::make_public_directories(&directory)?;
         files::make_public_directories(&servers)?;
         if !nodes.exists() {

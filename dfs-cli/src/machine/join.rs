@@ -23,7 +23,7 @@ use crate::config::{self, ADMIN_CREDENTIALS};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE};
 use crate::members::entrance::Entrance;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 use crate::{init, output};
 
 const ROLES: [Role; 5] = [Role::Meta, Role::Keys, Role::Storage, Role::Client, Role::Admin];

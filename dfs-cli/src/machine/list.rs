@@ -8,9 +8,9 @@ use dfs_health::{Machine, machines};
 use serde::Serialize;
 
 use crate::args::ShowArgs;
+use crate::cluster::status;
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Table};
-use crate::status;
 
 /// The servers on these machines, and on all in a `rack:NAME` or `site:NAME`.
 pub(super) fn servers_in(status: &ClusterStatus, names: &[String]) -> Outcome<BTreeSet<NodeName>> {

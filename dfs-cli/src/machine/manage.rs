@@ -10,8 +10,9 @@ use dfs_common::{Duty, NodeName, Role, StorageId};
 
 use super::list::servers_in;
 use crate::args::{ClusterArgs, DomainArgs, EmptyingArgs};
+use crate::cluster::status;
 use crate::failure::{Code, Failure, Outcome};
-use crate::{output, status};
+use crate::output;
 
 /// An action, and what is said after it.
 pub(super) type DutyChange = (NodeAction, &'static str);

@@ -13,9 +13,9 @@ pub(crate) use self::bootstrap::bootstrap;
 use self::home::Home;
 pub(crate) use self::join::join;
 use crate::args::MachineVerb;
+use crate::cluster::stopping;
 use crate::failure::{Code, Outcome};
-use crate::runtime::block_on;
-use crate::stopping;
+use crate::system::runtime::block_on;
 
 pub(crate) fn run(verb: &MachineVerb) -> Outcome {
     match verb {

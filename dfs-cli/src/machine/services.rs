@@ -14,11 +14,12 @@ use dfs_common::{NodeName, RoutingTable};
 use rustix::process::Signal;
 
 use super::home::Home;
-use crate::daemon::{self, Log};
 use crate::failure::{Code, Failure, Outcome};
-use crate::process::Process;
-use crate::runtime::block_on;
-use crate::{config, files, moves, output};
+use crate::server::moves;
+use crate::system::daemon::{self, Log};
+use crate::system::process::Process;
+use crate::system::runtime::block_on;
+use crate::{config, files, output};
 
 const STOP_PATIENCE: Duration = Duration::from_mins(1);
 

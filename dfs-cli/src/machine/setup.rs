@@ -15,7 +15,9 @@ use dfs_common::{NodeName, Role};
 use super::home::Home;
 use crate::args::MachineArgs;
 use crate::failure::{Failure, Outcome};
-use crate::{addresses, disks, files, init, output, process};
+use crate::server::disks;
+use crate::system::process;
+use crate::{addresses, files, init, output};
 
 const DEFAULT_PORT: u16 = 7100;
 

@@ -11,10 +11,11 @@ use dfs_crypto::key::fresh_secret;
 
 use super::list;
 use crate::args::JoinTokenArgs;
+use crate::cluster::status;
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::members::entrance::{Entrance, Invited};
-use crate::{output, status};
+use crate::output;
 
 pub(super) async fn issue(loaded: &Loaded, seats: Vec<Seat>, seconds: u32) -> Outcome<String> {
     let (mut entrance, secret) = (Entrance::of(&loaded.config)?, hex::encode(fresh_secret()?));

@@ -13,7 +13,7 @@ use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::moment::now;
 use crate::output::{self, Table};
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 #[derive(Debug, Serialize)]
 struct Status {

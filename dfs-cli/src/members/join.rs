@@ -15,7 +15,7 @@ use super::entrance::{Entrance, Invited, prepare};
 use crate::args::{ClientVerb, JoinArgs, JoinTokenArgs, MachineArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::CLUSTER_FILE;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 use crate::{config, init, output};
 
 pub(crate) fn client(ClientVerb::Token { number, admin, token }: &ClientVerb) -> Outcome {

@@ -22,7 +22,7 @@ use crate::args::{ClusterArgs, HomeArgs, LoginArgs, LoginVerb};
 use crate::failure::{Code, Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE, USER_FILE};
 use crate::moment::now;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 use crate::{config, output};
 
 fn home(arguments: &HomeArgs) -> PathBuf {

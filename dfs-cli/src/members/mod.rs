@@ -2,6 +2,7 @@
 //! (docs/design/access.md).
 
 pub(crate) mod cert;
+pub(crate) mod credentials;
 pub(crate) mod entrance;
 pub(crate) mod join;
 pub(crate) mod login;

@@ -1,6 +1,7 @@
 //! `dfs mount` and `dfs umount`, also as the helper of mount(8).
 //! A separate process serves the mount: this program again, with `--foreground`.
 
+pub(crate) mod guard;
 mod helper;
 mod options;
 
@@ -21,10 +22,12 @@ pub(crate) use self::helper::helper_arguments;
 pub(crate) use self::options::Settings;
 use crate::args::{LogArgs, MountArgs, TraceArgs, UmountArgs};
 use crate::config::{self, Loaded};
-use crate::daemon::{self, Log};
 use crate::failure::{Code, Failure, Outcome};
-use crate::guard::Guard;
-use crate::{files, lateness, metrics, moves, output, process, runtime, serve, swap};
+use crate::mounting::guard::Guard;
+use crate::server::{lateness, metrics, moves, serve, swap};
+use crate::system::daemon::{self, Log};
+use crate::system::{process, runtime};
+use crate::{files, output};
 
 /// Between two attempts to reach a cluster that does not answer yet.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -106,7 +109,7 @@ fn remount(mut settings: Settings, arguments: &MountArgs) -> Outcome {
     if !arguments.fake {
         dfs_fuse::remount(&settings.kernel)?;
         if settings.kernel.read_only {
-            crate::sync::make_durable(&settings.kernel.mount_point)?;
+            crate::namespace::sync::make_durable(&settings.kernel.mount_point)?;
         }
     }
     if settings.read.or(settings.write).is_some() {

@@ -9,8 +9,9 @@ use serde_json::Value;
 use super::sources::{Cursor, Sources, local_mounts};
 use crate::args::{Format, LogLevel, LogsArgs};
 use crate::failure::{Code, Outcome};
-use crate::runtime::block_on;
-use crate::{log_line, output};
+use crate::logging::line as log_line;
+use crate::output;
+use crate::system::runtime::block_on;
 
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 

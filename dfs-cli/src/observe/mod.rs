@@ -1,8 +1,10 @@
 //! What processes remember of their recent work: `dfs why`, `dfs top`, `dfs logs` and `dfs trace`
 //! (docs/design/processes.md).
 
+pub(crate) mod console;
 mod logs;
 mod rows;
+pub(crate) mod scrape;
 mod sources;
 mod top;
 mod traces;

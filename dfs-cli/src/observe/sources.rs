@@ -12,7 +12,8 @@ use tokio::task::JoinSet;
 use crate::args::ClusterArgs;
 use crate::failure::Outcome;
 use crate::mount_work::local;
-use crate::{config, mounting, output, running};
+use crate::system::running;
+use crate::{config, mounting, output};
 
 /// Pages of one answer. No honest process has that many.
 const PAGES_MAX: usize = 16;

@@ -15,7 +15,7 @@ use super::sources::{Cursor, Sources};
 use crate::args::{Dimension, Format, Order, TopArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::output::{self, Table};
-use crate::runtime::runtime;
+use crate::system::runtime::runtime;
 
 const EVERY: Duration = Duration::from_secs(1);
 

@@ -14,7 +14,7 @@ use crate::args::{ClusterArgs, ShowArgs, TraceVerb};
 use crate::failure::{Code, Failure, Outcome};
 use crate::mount_work::local;
 use crate::output::{self, Table};
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 const LISTED_MAX: usize = 100;
 

@@ -12,9 +12,9 @@ use super::sources::{Located, Sources};
 use super::tree::{Hop, hops};
 use crate::args::WhyArgs;
 use crate::failure::{Failure, Outcome};
+use crate::namespace::place::Place;
 use crate::output::{self, Table};
-use crate::place::Place;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 /// A mount or a cluster that has just failed may not answer at all.
 const PATIENCE: Duration = Duration::from_secs(2);

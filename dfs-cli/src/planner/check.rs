@@ -8,9 +8,10 @@ use serde::Serialize;
 
 use super::text::{WIDTH, add_row, print_wrapped};
 use crate::args::{GoalArgs, ShowArgs};
+use crate::cluster::{resync, status};
 use crate::failure::{Code, Outcome};
 use crate::output::{self, Table};
-use crate::{resync, runtime, status};
+use crate::system::runtime;
 
 /// Assumed if the cluster copies nothing at the moment.
 const REFILL_HOURS: f64 = 1.0;

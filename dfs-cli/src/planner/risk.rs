@@ -18,9 +18,10 @@ use super::advice::{self, Advice};
 use super::text::{WIDTH, add_row, print_wrapped};
 use super::{file, losses};
 use crate::args::{ClusterArgs, RiskArgs};
+use crate::cluster::status;
 use crate::failure::{Code, Failure, Outcome};
 use crate::output::{self, Table};
-use crate::{runtime, status};
+use crate::system::runtime;
 
 /// What `-o json` prints. The names are an interface.
 #[derive(Debug, Serialize)]

@@ -17,7 +17,7 @@ use crate::failure::{Code, Failure, Outcome};
 use crate::members::{cert, join, login};
 use crate::names::gid_of;
 use crate::output;
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 /// The first uid that a user gets without `--uid`. Local users have lower ones.
 const FIRST_UID: u32 = 100_000;

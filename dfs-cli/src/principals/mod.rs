@@ -3,6 +3,7 @@
 mod credentials;
 mod manage;
 mod roster;
+pub(crate) mod token;
 mod view;
 
 pub(crate) use manage::{host, service, user};

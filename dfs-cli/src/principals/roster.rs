@@ -8,7 +8,7 @@ use crate::args::{ClusterArgs, GroupVerb, NameArgs, NameShowArgs, RoleVerb, Rost
 use crate::config;
 use crate::failure::{Code, Failure, Outcome};
 use crate::output::{self, Table, or_dash};
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 
 /// The first gid that a group gets without `--gid`. Local groups have lower ones.
 const FIRST_GID: u32 = 90_000;

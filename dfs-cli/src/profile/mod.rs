@@ -11,8 +11,10 @@ use work::{Row, Work};
 
 use crate::args::ProfileArgs;
 use crate::failure::{Failure, Outcome};
+use crate::namespace::place;
+use crate::observe::scrape;
 use crate::output::{self, Table};
-use crate::{place, running, runtime, scrape};
+use crate::system::{running, runtime};
 
 /// What `-o json` prints. The names are an interface.
 #[derive(Debug, Serialize)]

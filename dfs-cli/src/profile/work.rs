@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::scrape::samples;
+use crate::observe::scrape::samples;
 
 /// Counters of a mount, since it began.
 #[derive(Clone, Debug, Default)]

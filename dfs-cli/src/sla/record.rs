@@ -19,9 +19,11 @@ use tokio::time::MissedTickBehavior;
 
 use crate::args::RecordArgs;
 use crate::failure::{Code, Outcome};
+use crate::namespace::place;
 use crate::observe::{Cursor, Sources};
-use crate::runtime::block_on;
-use crate::{files, moment, output, place, serve};
+use crate::server::serve;
+use crate::system::runtime::block_on;
+use crate::{files, moment, output};
 
 const PROBE_EVERY: Duration = Duration::from_millis(250);
 const SECOND: Duration = Duration::from_secs(1);

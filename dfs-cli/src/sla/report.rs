@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::args::{ClusterArgs, SlaArgs};
 use crate::failure::{Code, Failure, Outcome};
-use crate::runtime::block_on;
+use crate::system::runtime::block_on;
 use crate::{config, moment, output};
 
 /// Programs find these in the JSON of every release, also if nobody has used them in the period.

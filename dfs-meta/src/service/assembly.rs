@@ -11,16 +11,17 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::access::key_reports::KeyReports;
 use super::ask::QUEUE_MAX;
+use super::audit::denials::Denials;
+use super::audit::opens::Opens;
+use super::audit::witness::Witness;
 use super::clock::Clock;
-use super::denials::Denials;
-use super::key_reports::KeyReports;
-use super::leases::Caching;
-use super::opens::Opens;
+use super::cluster::reports::Reports;
+use super::grants::leases::Caching;
+use super::grants::silences::Silences;
 use super::owner::{Nodes, Owner};
-use super::reports::Reports;
 use super::shared::{Applied, LongReads, Shared, StorageCaller};
-use super::silences::Silences;
 use super::tasks;
 use super::tasks::access::Access;
 use super::tasks::audit::{Checkpoints, RecordOpens, Refusals};
@@ -30,7 +31,6 @@ use super::tasks::health::WatchHealth;
 use super::tasks::nodes::{Grow, Retire};
 use super::tasks::purge::Purge;
 use super::tasks::trash::EmptyTrash;
-use super::witness::Witness;
 
 /// The parts from which [`assemble`] builds the service.
 pub(super) struct Parts {
@@ -61,7 +61,7 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         long_reads: parts.long_reads,
         routing: parts.routing,
         usage: usage_seen,
-        routes: super::routes::Routes::default(),
+        routes: super::cluster::routes::Routes::default(),
         credentials: parts.credentials,
         caching: Caching::new(),
         silences: Silences::default(),

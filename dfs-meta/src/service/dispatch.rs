@@ -10,11 +10,17 @@ use dfs_common::{ErrorCode, MetaId, NodeName, Result, RoutingVersion};
 use dfs_namespace::state::Paths;
 use tracing::warn;
 
+use super::access::authorize::authorize;
+use super::access::tokens;
+use super::access::{certificates, keys, users};
 use super::ask::Ask;
-use super::authorize::authorize;
+use super::audit::trail;
+use super::cluster::{chains, health, status};
+use super::files::{conflicts, namespace, sessions};
+use super::files::{trash, volumes};
+use super::grants::{existing, held_changes, holds};
 use super::shared::{Shared, not_leader};
-use super::{audit, chains, conflicts, existing, health, held_changes, holds, namespace, sessions, status, tokens};
-use super::{certificates, keys, trash, updates, users, volumes};
+use super::updates;
 
 /// Longest wait for a newer routing table. Callers ask again.
 const ROUTING_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -45,7 +51,7 @@ pub(super) async fn answer(shared: &Arc<Shared>, peer: NodeName, request: MetaRe
             .await
             .map(|body| MetaResponse::Consensus { body }),
         MetaRequest::Audit(AuditRequest::Sign { records }) => {
-            audit::sign(shared, records, time).await.map(MetaResponse::Audit)
+            trail::sign(shared, records, time).await.map(MetaResponse::Audit)
         }
         request => {
             if !is_leader(shared, time).await {
@@ -126,7 +132,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::TokenKeys => tokens::keys(shared).await,
         MetaRequest::Status => status::answer(shared).await,
         MetaRequest::Health(request) => health::events(shared, request).await,
-        MetaRequest::Audit(request) => audit::answer(shared, request, time).await.map(MetaResponse::Audit),
+        MetaRequest::Audit(request) => trail::answer(shared, request, time).await.map(MetaResponse::Audit),
         MetaRequest::Routing { known, wait_ms } => routing(shared, known, wait(wait_ms).min(ROUTING_WAIT_MAX)).await,
         MetaRequest::Heartbeat(heartbeat) => shared.ask(|reply| Ask::Heartbeat(Box::new(heartbeat), reply)).await,
         MetaRequest::ResyncDone { chain, epoch, node } => chains::resync_done(shared, peer, (chain, epoch), node).await,
@@ -151,7 +157,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             after,
             limit,
         } => trash::list(shared, (session, top), after, limit).await,
-        MetaRequest::MovedServers => super::machines::moved(shared).map(MetaResponse::MovedServers),
+        MetaRequest::MovedServers => super::cluster::machines::moved(shared).map(MetaResponse::MovedServers),
         MetaRequest::KeyServers => Ok(MetaResponse::KeyServers(shared.state.moved_key_servers()?)),
         // Every server answers these, whether it leads or not; see `answer`.
         MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {

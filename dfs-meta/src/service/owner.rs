@@ -516,7 +516,7 @@ impl Term {
         let is_survey_due = now >= self.next_survey;
         if is_survey_due {
             self.next_survey = now.after_ms(SURVEY_EVERY_MS);
-            super::surveying::gather(shared, &mut self.leader.survey, &table);
+            super::cluster::surveying::gather(shared, &mut self.leader.survey, &table);
             // This needs no confirmation, which a far quorum gives in time only afterwards.
             events.extend(self.leader.survey.timing(now, table.timing));
         }
@@ -532,7 +532,7 @@ impl Term {
             return;
         }
         for event in &events {
-            super::surveying::log(event, &self.leader.leases);
+            super::cluster::surveying::log(event, &self.leader.leases);
         }
         let shared = Arc::clone(shared);
         self.proposing = Some(Box::pin(async move {

@@ -17,19 +17,19 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, info, warn};
 
+use super::access::key_reports::KeyReports;
 use super::assembly::{Parts, assemble};
 use super::clock::Clock;
+use super::cluster::metrics;
 use super::data_directory::DataDirectory;
 use super::error::{StartError, Stopped};
-use super::key_reports::KeyReports;
-use super::metrics;
 use super::observed::Observed;
 use super::owner::Nodes;
 use super::shared::{Applied, LongReads};
 
+use super::audit::witness::Witness;
 use super::shared::Shared;
 use super::wire::{Requests, ToStorage};
-use super::witness::Witness;
 use crate::store::{SledStore, WriteBack};
 use dfs_consensus::clocks::Clocks;
 use dfs_consensus::room::Room;
@@ -238,7 +238,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         base.endpoint.clone(),
         Arc::new(Requests {
             pacing: options.config.pacing(),
-            gate: super::certificates::Gate::new(base.endpoint.clone()),
+            gate: super::access::certificates::Gate::new(base.endpoint.clone()),
             shared: Arc::clone(&shared),
         }),
         stop.clone(),

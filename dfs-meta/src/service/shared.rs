@@ -14,20 +14,20 @@ use dfs_common::{
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use super::access::expiring::Expiring;
+use super::access::key_reports::KeyReports;
 use super::ask::Ask;
-use super::asker;
+use super::audit::asker;
+use super::audit::denials::Denials;
+use super::audit::opens::Opens;
+use super::audit::witness::Witness;
 use super::clock::Clock;
-use super::deadlocks::Waits;
-use super::denials::Denials;
-use super::expiring::Expiring;
-use super::key_reports::KeyReports;
-use super::leases::Caching;
-use super::lock_queue::LockQueue;
-use super::opens::Opens;
-use super::reports::Reports;
+use super::cluster::reports::Reports;
+use super::grants::deadlocks::Waits;
+use super::grants::leases::Caching;
+use super::grants::lock_queue::LockQueue;
+use super::grants::silences::Silences;
 use super::request_error::RequestError;
-use super::silences::Silences;
-use super::witness::Witness;
 use dfs_consensus::Consensus;
 use dfs_namespace::command::{Command, CommandKind, Outcome};
 use dfs_namespace::state::State;
@@ -74,7 +74,7 @@ pub(super) struct Shared {
     /// The routing table as last applied here, with the addresses of the metadata servers.
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
     pub(super) usage: watch::Receiver<StatFs>,
-    pub(super) routes: super::routes::Routes,
+    pub(super) routes: super::cluster::routes::Routes,
     /// Where this server has `meta.key`.
     pub(super) credentials: Option<std::path::PathBuf>,
     pub(super) caching: Caching,

@@ -20,13 +20,14 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::access::key_reports::KeyReports;
 use super::assembly::{Parts, assemble};
+use super::audit::asker;
 use super::clock::Clock;
-use super::key_reports::KeyReports;
+use super::dispatch;
 use super::observed::Observed;
 use super::owner::Nodes;
 use super::shared::{Applied, LongReads, Shared, StorageCaller};
-use super::{asker, dispatch};
 
 const ME: MetaId = MetaId(1);
 

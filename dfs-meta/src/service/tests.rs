@@ -21,10 +21,11 @@ use dfs_common::{
 };
 use parking_lot::Mutex;
 
+use super::audit::asker;
+use super::dispatch;
 use super::owner::Nodes;
 use super::shared::{LongReads, Shared, StorageCaller};
 use super::solo::{Setup, SoloEngine, SoloService, leading};
-use super::{asker, dispatch};
 use dfs_consensus::Leadership;
 
 mod audit;

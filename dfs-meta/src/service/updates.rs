@@ -9,9 +9,11 @@ use dfs_common::{NodeName, Result};
 use dfs_namespace::command::{CommandKind, HealthCommand, KeyCommand};
 use tracing::info;
 
+use super::access::{certificates, tokens, users};
+use super::cluster::{chains, servers};
+use super::files::{conflicts, sessions, trash, volumes};
 use super::requester::Requester;
 use super::shared::Shared;
-use super::{certificates, chains, conflicts, servers, sessions, tokens, trash, users, volumes};
 
 pub(super) async fn answer(
     shared: &Arc<Shared>,

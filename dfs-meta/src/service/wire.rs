@@ -18,10 +18,12 @@ use dfs_metrics::{METADATA, Operation};
 use dfs_net::{Class, Endpoint, Incoming, Outgoing, Service, Weight};
 use dfs_tasks::Span;
 
-use super::certificates::Gate;
+use super::access::certificates::Gate;
 
+use super::audit::asker;
+use super::cluster::metrics;
+use super::dispatch;
 use super::shared::{Shared, StorageCaller};
-use super::{asker, dispatch, metrics};
 
 /// Typical size of a directory page with names and attributes.
 const PAGE_BYTES: usize = 256 << 10;

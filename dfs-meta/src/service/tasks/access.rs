@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Task;
+use crate::service::access::users;
 use crate::service::shared::Shared;
-use crate::service::users;
 use dfs_namespace::command::CommandKind;
 
 /// A revocation has to reach every storage node within a second.

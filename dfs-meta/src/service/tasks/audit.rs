@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Task;
-use crate::service::audit;
+use crate::service::audit::trail;
 use crate::service::shared::{Applied, Shared};
 
 /// How long refusals gather.
@@ -107,5 +107,5 @@ async fn once(shared: &Shared, last: &mut Instant) -> Result<()> {
             shared.propose(CommandKind::Checkpoint, PROPOSE_DEADLINE).await?;
         }
     }
-    audit::sign_last(shared).await.map(drop)
+    trail::sign_last(shared).await.map(drop)
 }

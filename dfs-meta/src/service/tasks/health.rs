@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Task;
+use crate::service::cluster::status;
 use crate::service::shared::Shared;
-use crate::service::status;
 use dfs_namespace::command::{CommandKind, HealthCommand};
 
 /// Pause between two checks. Findings that last a shorter time may be missed.

@@ -9,7 +9,7 @@ use dfs_common::{ClusterId, ErrorCode, InodeId, NodeName, Role, UserId};
 use dfs_crypto::CertificateAuthority;
 
 use super::{CLIENT, World};
-use crate::service::witness::Witness;
+use crate::service::audit::witness::Witness;
 
 const ADMIN: NodeName = NodeName::new(Role::Admin, 1);
 

@@ -6,8 +6,8 @@ use dfs_common::wire::namespace::READS_MAX;
 use dfs_namespace::command::{CommandKind, Outcome};
 
 use super::*;
+use crate::service::access::users;
 use crate::service::ask::Ask;
-use crate::service::users;
 
 impl World {
     /// A session of a user who owns what [`World::entry`] creates.

@@ -1,0 +1,13 @@
+//! Commands that show and administer servers, storage nodes, chains and sessions.
+
+pub(crate) mod chain;
+pub(crate) mod chunks;
+pub(crate) mod health;
+pub(crate) mod node;
+pub(crate) mod resync;
+pub(crate) mod scrub;
+pub(crate) mod servers;
+pub(crate) mod session;
+pub(crate) mod status;
+pub(crate) mod stopping;
+pub(crate) mod verify;

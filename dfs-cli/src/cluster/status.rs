@@ -1,0 +1,559 @@
+//! `dfs status`: what the metadata leader knows about the cluster.
+
+use dfs_client::AdminClient;
+use dfs_common::wire::keys::WrapperKind;
+use dfs_common::wire::meta::{ClusterStatus, ResyncProgress};
+use dfs_common::{ChainInfo, Duty, ErrorCode, NodeName, Role};
+use dfs_health::{Finding, Health, findings};
+use serde::Serialize;
+
+use crate::args::{ClusterArgs, ShowArgs};
+use crate::config;
+use crate::failure::Outcome;
+use crate::names::{meta_name, storage_name};
+use crate::output::{self, Table};
+use crate::system::runtime;
+
+/// What `-o json` prints. The names are an interface.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct StatusView {
+    pub(crate) health: Health,
+    pub(crate) cluster: String,
+    pub(crate) meta: MetaView,
+    pub(crate) keys: Vec<KeyServerView>,
+    pub(crate) storage: Vec<StorageView>,
+    pub(crate) chains: Vec<ChainView>,
+    pub(crate) resyncs: Vec<ResyncView>,
+    pub(crate) sessions: u64,
+    pub(crate) inodes: u64,
+    pub(crate) orphans: u64,
+    pub(crate) findings: Vec<Finding>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct MetaView {
+    pub(crate) leader: Option<String>,
+    pub(crate) term: u64,
+    pub(crate) log_index: u64,
+    pub(crate) members: Vec<MetaMemberView>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct MetaMemberView {
+    pub(crate) name: String,
+    pub(crate) machine: Option<String>,
+    pub(crate) address: String,
+    pub(crate) state: &'static str,
+    pub(crate) log_index: Option<u64>,
+    /// Space used on its disk, by any program.
+    pub(crate) used_bytes: Option<u64>,
+    pub(crate) total_bytes: Option<u64>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct KeyServerView {
+    pub(crate) name: String,
+    pub(crate) machine: Option<String>,
+    pub(crate) address: String,
+    pub(crate) state: &'static str,
+    pub(crate) log_index: Option<u64>,
+    pub(crate) wrapper: Option<WrapperKind>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct StorageView {
+    pub(crate) name: String,
+    pub(crate) machine: Option<String>,
+    pub(crate) address: String,
+    pub(crate) state: &'static str,
+    pub(crate) used_bytes: u64,
+    pub(crate) total_bytes: u64,
+    /// The duty that an administrator gave it: `active`, `draining`, `maintenance`.
+    pub(crate) duty: &'static str,
+    pub(crate) fault: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ChainView {
+    pub(crate) id: u32,
+    pub(crate) epoch: u64,
+    pub(crate) members: Vec<ChainMemberView>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ChainMemberView {
+    pub(crate) name: String,
+    pub(crate) state: String,
+    /// Has everything that was acknowledged at QUORUM, so the chain can continue with this member
+    /// alone.
+    pub(crate) complete: bool,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ResyncView {
+    pub(crate) chain: u32,
+    pub(crate) to: String,
+    pub(crate) chunks_done: u64,
+    pub(crate) chunks_total: u64,
+    pub(crate) bytes_done: u64,
+    pub(crate) bytes_total: u64,
+}
+
+impl ResyncView {
+    /// Progress in bytes if there are any, otherwise in chunks.
+    pub(crate) fn percent(&self) -> u64 {
+        let of = |done: u64, total: u64| (u128::from(done.min(total)) * 100 / u128::from(total.max(1))) as u64;
+        match (self.bytes_total, self.chunks_total) {
+            (0, 0) => 100,
+            (0, chunks) => of(self.chunks_done, chunks),
+            (bytes, _) => of(self.bytes_done, bytes),
+        }
+    }
+}
+
+pub(crate) const fn duty(duty: Duty) -> &'static str {
+    match duty {
+        Duty::Active => "active",
+        Duty::Draining => "draining",
+        Duty::Maintenance => "maintenance",
+    }
+}
+
+pub(crate) fn chain_view(chain: &ChainInfo) -> ChainView {
+    ChainView {
+        id: chain.id.get(),
+        epoch: chain.epoch.get(),
+        members: chain
+            .members
+            .iter()
+            .map(|member| ChainMemberView {
+                name: storage_name(member.node),
+                state: member.state.to_string(),
+                complete: chain.complete().any(|node| node == member.node),
+            })
+            .collect(),
+    }
+}
+
+pub(crate) fn resync_view(resync: &ResyncProgress) -> ResyncView {
+    ResyncView {
+        chain: resync.chain.get(),
+        to: storage_name(resync.to),
+        chunks_done: resync.chunks_done,
+        chunks_total: resync.chunks_total,
+        bytes_done: resync.bytes_done,
+        bytes_total: resync.bytes_total,
+    }
+}
+
+pub(crate) fn machine_of(status: &ClusterStatus, server: NodeName) -> Option<String> {
+    Some(status.routing.locations.get(&server)?.machine.clone())
+}
+
+fn key_server_views(status: &ClusterStatus) -> Vec<KeyServerView> {
+    let reports = || {
+        status
+            .key_servers
+            .iter()
+            .filter_map(|(name, report)| Some((*name, report.as_ref()?)))
+    };
+    let views = status.key_addresses.iter().map(|(id, address)| {
+        let name = NodeName::new(Role::Keys, id.0);
+        let report = reports().find(|(other, _)| *other == name).map(|(_, report)| report);
+        let state = match report {
+            None if status.locked_out.contains_key(&name) => "locked-out",
+            None if status.unheard.contains(&name) => "unknown",
+            None => "down",
+            Some(report) if report.leads => "leader",
+            Some(_) if reports().any(|(_, other)| other.unreached.contains(id)) => "outside",
+            Some(_) => "follower",
+        };
+        KeyServerView {
+            machine: machine_of(status, name),
+            name: name.to_string(),
+            address: address.to_string(),
+            state,
+            log_index: report.and_then(|report| report.log_index),
+            wrapper: report.map(|report| report.wrapper),
+        }
+    });
+    views.collect()
+}
+
+pub(crate) fn view(status: &ClusterStatus) -> StatusView {
+    let findings = findings(status);
+    StatusView {
+        health: Health::of(&findings),
+        cluster: status.cluster.to_string(),
+        keys: key_server_views(status),
+        meta: MetaView {
+            leader: status.leader.map(meta_name),
+            term: status.term,
+            log_index: status.log_index,
+            members: status
+                .meta
+                .iter()
+                .map(|(&id, member)| MetaMemberView {
+                    machine: machine_of(status, id.into()),
+                    name: meta_name(id),
+                    address: member.address.to_string(),
+                    state: match (member.alive, status.leader == Some(id)) {
+                        (_, true) => "leader",
+                        (true, false) => "follower",
+                        (false, false) => "down",
+                    },
+                    log_index: member.matched_log_index,
+                    used_bytes: member.room.map(|room| room.total_bytes.saturating_sub(room.free_bytes)),
+                    total_bytes: member.room.map(|room| room.total_bytes),
+                })
+                .collect(),
+        },
+        storage: status
+            .storage
+            .iter()
+            .map(|(&id, node)| StorageView {
+                machine: machine_of(status, id.into()),
+                name: storage_name(id),
+                address: node.address.to_string(),
+                state: match (&node.fault, &node.aside, node.alive) {
+                    _ if !node.replaced.is_empty() => "replaced",
+                    (Some(_), _, _) => "faulty",
+                    (None, Some(_), _) => "aside",
+                    (None, None, true) => "up",
+                    (None, None, false) => "down",
+                },
+                used_bytes: node.used_bytes,
+                total_bytes: node.total_bytes,
+                duty: duty(status.routing.nodes.get(&id).map_or(Duty::Active, |info| info.duty)),
+                fault: node
+                    .fault
+                    .clone()
+                    .or_else(|| node.aside.as_ref().map(|aside| aside.reason.clone())),
+            })
+            .collect(),
+        chains: status.routing.chains.values().map(chain_view).collect(),
+        resyncs: status.resyncs.iter().map(resync_view).collect(),
+        sessions: status.sessions,
+        inodes: status.inodes,
+        orphans: status.orphans,
+        findings,
+    }
+}
+
+/// Whether files can be created and written. A mount needs no more, even if the cluster is not
+/// healthy.
+pub(crate) fn usable(status: &ClusterStatus) -> bool {
+    let is_about_old_files = |finding: &Finding| finding.code == dfs_common::HealthCode::KeysLost;
+    findings(status)
+        .iter()
+        .all(|finding| finding.severity < Health::Failed || is_about_old_files(finding))
+}
+
+pub(crate) async fn connect(arguments: &ClusterArgs) -> Outcome<AdminClient> {
+    config::find(arguments)?.connect_admin().await
+}
+
+/// The status. Without a leader, only what is known without one.
+pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
+    let mut loaded = config::find(arguments)?;
+    let client = loaded.connect_admin().await?;
+    let status = client.status().await;
+    client.close().await;
+    if status.is_ok() && loaded.config.follow_moves {
+        // On a machine without a mount, nothing else keeps this file up to date.
+        let _ = crate::server::moves::follow_once(&mut loaded).await;
+    }
+    match status {
+        Err(error) if error.code == ErrorCode::NotLeader => Ok(StatusView {
+            health: Health::Failed,
+            cluster: loaded.config.cluster.clone(),
+            keys: Vec::new(),
+            meta: MetaView {
+                leader: None,
+                term: 0,
+                log_index: 0,
+                members: loaded
+                    .config
+                    .meta_addresses()
+                    .map(|(id, address)| MetaMemberView {
+                        machine: None,
+                        name: meta_name(id),
+                        address: address.to_string(),
+                        state: "unknown",
+                        log_index: None,
+                        used_bytes: None,
+                        total_bytes: None,
+                    })
+                    .collect(),
+            },
+            storage: Vec::new(),
+            chains: Vec::new(),
+            resyncs: Vec::new(),
+            sessions: 0,
+            inodes: 0,
+            orphans: 0,
+            findings: vec![Finding::no_leader()],
+        }),
+        other => Ok(view(&other?)),
+    }
+}
+
+pub(crate) fn show(arguments: &ShowArgs) -> Outcome {
+    let view = runtime::block_on(fetch(&arguments.cluster))?;
+    output::print(arguments.output, &view, || print_tables(&view))
+}
+
+pub(crate) fn resync_line(resync: &ResyncView) -> String {
+    format!(
+        "resync of chain {} to {}: {} of {} chunks, {} of {}, {} %",
+        resync.chain,
+        resync.to,
+        resync.chunks_done,
+        resync.chunks_total,
+        output::bytes(resync.bytes_done),
+        output::bytes(resync.bytes_total),
+        resync.percent()
+    )
+}
+
+fn print_tables(view: &StatusView) {
+    output::line(&format!(
+        "cluster {}   health {}   leader {}   term {}",
+        view.cluster,
+        output::coloured(&view.health.to_string()),
+        view.meta.leader.as_deref().unwrap_or("none"),
+        view.meta.term
+    ));
+    output::document(&format!(
+        "{} inodes, {} orphans, {} sessions\n",
+        view.inodes, view.orphans, view.sessions
+    ));
+    let mut meta = Table::new(&["METADATA", "STATE", "ADDRESS", "LOG INDEX", "USED", "TOTAL", "MACHINE"]);
+    for member in &view.meta.members {
+        meta.row([
+            member.name.clone(),
+            output::coloured(member.state),
+            member.address.clone(),
+            member
+                .log_index
+                .map_or_else(|| "-".to_owned(), |index| index.to_string()),
+            member.used_bytes.map_or_else(|| "-".to_owned(), output::bytes),
+            member.total_bytes.map_or_else(|| "-".to_owned(), output::bytes),
+            output::or_dash(member.machine.as_slice()),
+        ]);
+    }
+    meta.print();
+    output::line("");
+    if !view.keys.is_empty() {
+        let mut keys = Table::new(&["KEYS", "STATE", "ADDRESS", "LOG INDEX", "WRAPPER", "MACHINE"]);
+        for server in &view.keys {
+            let known = [
+                server.log_index.map(|it| it.to_string()),
+                server.wrapper.map(|it| it.to_string()),
+                server.machine.clone(),
+            ];
+            let cells = [
+                server.name.clone(),
+                output::coloured(server.state),
+                server.address.clone(),
+            ];
+            keys.row(
+                cells
+                    .into_iter()
+                    .chain(known.map(|cell| cell.unwrap_or_else(|| "-".to_owned()))),
+            );
+        }
+        keys.print();
+        output::line("");
+    }
+    print_storage(&view.storage);
+    output::line("");
+    print_chains(&view.chains);
+    for resync in &view.resyncs {
+        output::line(&resync_line(resync));
+    }
+    for finding in &view.findings {
+        output::line(&format!("! {}: {}", finding.code, finding.detail));
+    }
+}
+
+pub(crate) fn print_storage(nodes: &[StorageView]) {
+    let mut table = Table::new(&["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL", "MACHINE"]);
+    for node in nodes {
+        table.row([
+            node.name.clone(),
+            output::coloured(node.state),
+            node.duty.to_owned(),
+            node.address.clone(),
+            output::bytes(node.used_bytes),
+            output::bytes(node.total_bytes),
+            output::or_dash(node.machine.as_slice()),
+        ]);
+    }
+    table.print();
+}
+
+pub(crate) fn print_chains(chains: &[ChainView]) {
+    let mut table = Table::new(&["CHAIN", "EPOCH", "MEMBERS, HEAD FIRST"]);
+    for chain in chains {
+        let members = chain
+            .members
+            .iter()
+            .map(|member| format!("{} {}", member.name, output::coloured(&member.state)));
+        table.row([
+            chain.id.to_string(),
+            chain.epoch.to_string(),
+            members.collect::<Vec<_>>().join(", "),
+        ]);
+    }
+    table.print();
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use dfs_common::wire::meta::{DamageCount, MetaStatus, StorageStatus};
+    use dfs_common::{
+        ChainId, ChainMember, ChainTableId, ClusterId, Epoch, MemberState, MetaId, RoutingTable, StorageId,
+    };
+
+    pub(crate) fn healthy() -> ClusterStatus {
+        let address = "127.0.0.1:1".parse().unwrap();
+        let members = (1..=3).map(|node| ChainMember::new(StorageId(node), MemberState::Serving));
+        let chain = ChainInfo {
+            id: ChainId(1),
+            epoch: Epoch(4),
+            settled: true,
+            rest: dfs_common::Rest::default(),
+            headed: Epoch(1),
+            revived: Epoch(1),
+            members: members.collect(),
+        };
+        let meta = MetaStatus {
+            address,
+            matched_log_index: Some(9),
+            alive: true,
+            room: None,
+        };
+        let node = StorageStatus {
+            address,
+            alive: true,
+            total_bytes: 10,
+            used_bytes: 1,
+            fault: None,
+            aside: None,
+            short: None,
+            damage: DamageCount::default(),
+            replaced: Vec::new(),
+        };
+        ClusterStatus {
+            cluster: ClusterId([1; 16]),
+            leader: Some(MetaId(2)),
+            term: 3,
+            log_index: 9,
+            meta: (1..=3).map(|id| (MetaId(id), meta.clone())).collect(),
+            storage: (1..=3).map(|id| (StorageId(id), node.clone())).collect(),
+            routing: RoutingTable {
+                chains: [(ChainId(1), chain)].into(),
+                default_table: Some(ChainTableId(1)),
+                ..RoutingTable::default()
+            },
+            resyncs: Vec::new(),
+            sessions: 1,
+            inodes: 2,
+            orphans: 0,
+            clocks: Vec::new(),
+            old_addresses: Vec::new(),
+            keepers: Vec::new(),
+            ports_taken: Vec::new(),
+            panicked: Vec::new(),
+            muted: Vec::new(),
+            key_servers: Vec::new(),
+            lacks_key_service: false,
+            expiring: Vec::new(),
+            key_addresses: [].into(),
+            unheard: Vec::new(),
+            locked_out: [].into(),
+            unconfirmed: Vec::new(),
+            short_trail: None,
+            slow_links: Vec::new(),
+        }
+    }
+
+    fn with_states(states: [MemberState; 3]) -> ClusterStatus {
+        let mut status = healthy();
+        for chain in status.routing.chains.values_mut() {
+            for (member, state) in chain.members.iter_mut().zip(states) {
+                member.state = state;
+            }
+        }
+        status
+    }
+
+    #[test]
+    fn health_is_the_worst_finding() {
+        use MemberState::{Offline, Serving, Syncing, Waiting};
+        let health = |status: &ClusterStatus| view(status).health;
+        assert_eq!(health(&healthy()), Health::Ok);
+        assert_eq!(health(&with_states([Serving, Serving, Syncing])), Health::Degraded);
+        assert!(usable(&with_states([Serving, Serving, Offline])));
+        assert_eq!(health(&with_states([Serving, Offline, Offline])), Health::Failed);
+        assert_eq!(health(&with_states([Waiting, Waiting, Offline])), Health::Failed);
+        let mut leaderless = healthy();
+        leaderless.leader = None;
+        assert_eq!(health(&leaderless), Health::Failed);
+        let mut one_away = healthy();
+        one_away
+            .meta
+            .values_mut()
+            .for_each(|member| member.alive = member.address.port() == 0);
+        assert_eq!(health(&one_away), Health::Degraded);
+        let mut faulty = healthy();
+        faulty
+            .storage
+            .values_mut()
+            .for_each(|node| node.fault = Some("EIO".into()));
+        assert_eq!(health(&faulty), Health::Degraded);
+        let mut rotten = healthy();
+        rotten.storage.values_mut().for_each(|node| node.damage.open = 1);
+        assert_eq!(health(&rotten), Health::Degraded);
+        rotten.storage.values_mut().for_each(|node| node.damage.lost = 1);
+        assert_eq!(health(&rotten), Health::Failed);
+        let mut new = healthy();
+        new.routing.default_table = None;
+        assert_eq!(health(&new), Health::Failed);
+        assert!(!usable(&new));
+    }
+
+    #[test]
+    fn the_json_has_the_promised_names() {
+        let json = serde_json::to_value(view(&healthy())).unwrap();
+        assert_eq!(json["health"], "ok");
+        assert_eq!(json["meta"]["leader"], "meta-2");
+        assert_eq!(json["meta"]["members"][0]["name"], "meta-1");
+        assert_eq!(json["storage"][0]["name"], "storage-1");
+        assert_eq!(json["storage"][0]["state"], "up");
+        assert_eq!(json["storage"][0]["used_bytes"], 1);
+        assert_eq!(json["storage"][0]["total_bytes"], 10);
+        assert_eq!(json["chains"][0]["id"], 1);
+        assert_eq!(json["chains"][0]["epoch"], 4);
+        assert_eq!(json["chains"][0]["members"][2]["name"], "storage-3");
+        assert_eq!(json["chains"][0]["members"][2]["state"], "serving");
+    }
+
+    #[test]
+    fn progress_in_percent() {
+        let resync = |chunks: (u64, u64), bytes: (u64, u64)| ResyncView {
+            chain: 1,
+            to: "storage-1".into(),
+            chunks_done: chunks.0,
+            chunks_total: chunks.1,
+            bytes_done: bytes.0,
+            bytes_total: bytes.1,
+        };
+        assert_eq!(resync((0, 0), (0, 0)).percent(), 100);
+        assert_eq!(resync((1, 4), (0, 0)).percent(), 25);
+        assert_eq!(resync((1, 4), (50, 100)).percent(), 50);
+        assert_eq!(resync((1, 4), (200, 100)).percent(), 100);
+    }
+}

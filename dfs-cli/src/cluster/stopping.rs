@@ -1,0 +1,144 @@
+//! `ok-to-stop`, of nodes and of machines: whether the cluster works without some of its servers.
+
+use std::collections::BTreeSet;
+
+use dfs_chain::{ChainEvent, next_chain};
+use dfs_common::wire::meta::ClusterStatus;
+use dfs_common::{NodeName, Role};
+use dfs_planner::Impact;
+use serde::Serialize;
+
+use crate::args::ShowArgs;
+use crate::cluster::status;
+use crate::failure::{Code, Failure, Outcome};
+use crate::output::{self, Table};
+
+/// What stopping nodes would do to one chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct ChainImpact {
+    chain: u32,
+    /// Replicas that stay in sync without the nodes.
+    left: usize,
+    consequence: &'static str,
+}
+
+#[derive(Debug, Serialize)]
+struct OkToStop {
+    ok: bool,
+    effects: Vec<ChainImpact>,
+    /// The roles whose groups would have no majority.
+    groups: Vec<Role>,
+}
+
+/// Chains that would refuse writes, or not answer at all, without these servers.
+fn effects(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Vec<ChainImpact> {
+    let judged = status.routing.chains.values().filter_map(|chain| {
+        let stopped = chain
+            .members
+            .iter()
+            .filter(|member| servers.contains(&member.node.into()));
+        let downs: Vec<_> = stopped.map(|member| ChainEvent::Down(member.node)).collect();
+        downs.first()?;
+        let left = next_chain(chain, &downs).as_ref().unwrap_or(chain).serving().count();
+        let consequence = match Impact::on_chain(left)? {
+            Impact::WritesWait => "writes would wait",
+            Impact::Unreadable | Impact::Halts => "no data could be read or written",
+        };
+        Some(ChainImpact {
+            chain: chain.id.get(),
+            left,
+            consequence,
+        })
+    });
+    judged.collect()
+}
+
+fn without_majority(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Vec<Role> {
+    let view = status::view(status);
+    let meta: Vec<_> = view.meta.members.iter().map(|it| (&it.name, it.state)).collect();
+    let keys: Vec<_> = view.keys.iter().map(|it| (&it.name, it.state)).collect();
+    let stays = |(name, state): &&(&String, &str)| {
+        matches!(*state, "leader" | "follower") && name.parse().is_ok_and(|name| !servers.contains(&name))
+    };
+    let groups = [(Role::Meta, meta), (Role::Keys, keys)].into_iter();
+    groups
+        .filter(|(role, all)| {
+            servers.iter().any(|it| it.role == *role) && all.iter().filter(stays).count() <= all.len() / 2
+        })
+        .map(|(role, _)| role)
+        .collect()
+}
+
+pub(crate) async fn check(
+    choose: impl FnOnce(&ClusterStatus) -> Outcome<BTreeSet<NodeName>>,
+    show: &ShowArgs,
+) -> Outcome {
+    let client = status::connect(&show.cluster).await?;
+    let known = client.status().await?;
+    client.close().await;
+    let servers = choose(&known)?;
+    let nodes: BTreeSet<NodeName> = known.routing.nodes.keys().map(|&node| node.into()).collect();
+    if let Some(name) = servers
+        .iter()
+        .find(|it| it.role == Role::Storage && !nodes.contains(it))
+    {
+        return Err(Failure::new(format!("{name} is not in the cluster; see: dfs status")));
+    }
+    let (effects, groups) = (effects(&known, &servers), without_majority(&known, &servers));
+    let view = OkToStop {
+        ok: effects.is_empty() && groups.is_empty(),
+        effects,
+        groups,
+    };
+    output::print(show.output, &view, || print(&view))?;
+    Ok(if view.ok { Code::Ok } else { Code::Degraded })
+}
+
+/// A machine is in hundreds of chains.
+const ROWS_MAX: usize = 12;
+
+fn print(view: &OkToStop) {
+    if view.ok {
+        return output::line("yes: every chain can be read and written without them");
+    }
+    if !view.effects.is_empty() {
+        let mut table = Table::new(&["CHAIN", "LEFT IN SYNC", "CONSEQUENCE"]);
+        for effect in view.effects.iter().take(ROWS_MAX) {
+            table.row([
+                effect.chain.to_string(),
+                effect.left.to_string(),
+                effect.consequence.to_owned(),
+            ]);
+        }
+        table.print();
+        if let Some(more @ 1..) = view.effects.len().checked_sub(ROWS_MAX) {
+            output::line(&format!("and {more} more chains; -o json has them all"));
+        }
+    }
+    for role in &view.groups {
+        let kind = if *role == Role::Meta { "metadata" } else { "key" };
+        output::line(&format!("the {kind} servers would have no majority"));
+    }
+    output::line("no: wait until more replicas are in sync (dfs health detail), or stop fewer at a time");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stopping_too_many_is_seen_before() {
+        let status = status::tests::healthy();
+        let set = |nodes: &[u32]| {
+            nodes
+                .iter()
+                .map(|&node| dfs_common::StorageId(node).into())
+                .collect::<BTreeSet<_>>()
+        };
+        assert_eq!(effects(&status, &set(&[2])), []);
+        assert_eq!(effects(&status, &set(&[4])), [], "in no chain");
+        let two = effects(&status, &set(&[1, 2]));
+        assert!(two.iter().all(|effect| effect.left < 2) && two.len() == 1, "{two:?}");
+        assert_eq!(effects(&status, &set(&[1, 2, 3]))[0].left, 0);
+    }
+}

@@ -1,0 +1,11 @@
+//! Commands about files, directories and volumes, and how they find their paths.
+
+pub(crate) mod access;
+pub(crate) mod lease;
+pub(crate) mod lock;
+pub(crate) mod place;
+pub(crate) mod policy;
+pub(crate) mod quota;
+pub(crate) mod sync;
+pub(crate) mod trash;
+pub(crate) mod volume;

@@ -1,0 +1,6 @@
+//! Processes and threads of this machine.
+
+pub(crate) mod daemon;
+pub(crate) mod process;
+pub(crate) mod running;
+pub(crate) mod runtime;

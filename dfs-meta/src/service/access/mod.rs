@@ -1,0 +1,9 @@
+//! Who may send which request: roles, certificates, users, tokens and keys.
+
+pub(crate) mod authorize;
+pub(crate) mod certificates;
+pub(crate) mod expiring;
+pub(crate) mod key_reports;
+pub(crate) mod keys;
+pub(crate) mod tokens;
+pub(crate) mod users;

@@ -1,0 +1,162 @@
+//! Requests about chains and storage nodes: what the nodes report about their copies, and what
+//! administrators do with them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::conflict::{ConflictId, Divergence};
+use dfs_common::units::{BLOCK_SIZE_BYTES, DATA_OWNERS_MAX, MAX_CHUNK_SIZE_BYTES};
+use dfs_common::wire::meta::{MetaResponse, NodeAction};
+use dfs_common::{
+    ChainId, ChunkId, DataId, Epoch, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId, StorageId, layout,
+};
+use dfs_namespace::command::{CommandKind, Outcome};
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+use crate::service::ask::Ask;
+use crate::service::request_error::RequestError;
+use crate::service::requester::Requester;
+use crate::service::shared::{Shared, unexpected};
+
+/// Most runs of blocks that one chunk can have.
+const MAX_RUNS: usize = MAX_CHUNK_SIZE_BYTES as usize / BLOCK_SIZE_BYTES;
+
+pub(crate) async fn resync_done(
+    shared: &Shared,
+    peer: NodeName,
+    (chain, epoch): (ChainId, Epoch),
+    node: StorageId,
+) -> Result<MetaResponse> {
+    let from = StorageId(u32::try_from(peer.number).unwrap_or(u32::MAX));
+    let ask = |reply| Ask::ResyncDone {
+        from,
+        chain,
+        epoch,
+        node,
+        reply,
+    };
+    shared.ask(ask).await??;
+    Ok(MetaResponse::ResyncDone)
+}
+
+pub(crate) async fn diverged(
+    shared: &Shared,
+    peer: NodeName,
+    divergence: Divergence,
+    time: Duration,
+) -> Result<MetaResponse> {
+    let (chunk, node) = (divergence.chunk, divergence.node);
+    let blocks = divergence.blocks.len();
+    check_resync_source(shared, peer, (divergence.chain, chunk), node)?;
+    check_divergence(&divergence)?;
+    match shared.propose(CommandKind::Diverged(divergence), time).await? {
+        Outcome::Verdict(verdict) => {
+            warn!(%chunk, %node, runs_in_conflict = blocks, ?verdict,
+                "a storage node came back with acknowledged writes that its chain does not have");
+            Ok(MetaResponse::Verdict(verdict))
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub(crate) async fn reconciled(
+    shared: &Arc<Shared>,
+    peer: NodeName,
+    (chain, node): (ChainId, StorageId),
+    (chunk, end_bytes): (ChunkId, u32),
+    conflict: Option<ConflictId>,
+    time: Duration,
+) -> Result<MetaResponse> {
+    check_resync_source(shared, peer, (chain, chunk), node)?;
+    let command = CommandKind::Reconciled {
+        chunk,
+        node,
+        conflict,
+        end_bytes,
+    };
+    let until = Instant::now() + time;
+    // A new leader may not have applied the creation of the file yet.
+    shared.consensus.read_barrier().await?;
+    let owners = shared.blocking(move |state| state.data_owners(&[chunk.data])).await?;
+    let files: Vec<_> = owners.into_iter().flatten().collect();
+    match shared
+        .propose_claimed(command, SessionId::SYSTEM, &files, until)
+        .await?
+    {
+        (Outcome::Administered(done), _) => done.map(|()| MetaResponse::Reconciled),
+        (other, _) => Err(unexpected(&other)),
+    }
+}
+
+/// Finds the files to which chunks belong.
+pub(crate) async fn data_owners(shared: &Shared, data: Vec<DataId>) -> Result<MetaResponse> {
+    if data.len() > DATA_OWNERS_MAX {
+        return Err(RequestError::TooMany {
+            count: data.len(),
+            what: "data ids",
+            limit: DATA_OWNERS_MAX,
+        }
+        .into());
+    }
+    shared.consensus.read_barrier().await?;
+    let owners = shared.blocking(move |state| state.data_owners(&data)).await?;
+    Ok(MetaResponse::DataOwners(owners))
+}
+
+/// Checks that this peer resyncs that member of the chain, and that the chunk is in the chain,
+/// according to the present routing table.
+fn check_resync_source(
+    shared: &Shared,
+    peer: NodeName,
+    (chain, chunk): (ChainId, ChunkId),
+    member: StorageId,
+) -> Result<()> {
+    let routing = shared.routing.borrow();
+    if layout::is_misplaced(&routing, chunk, chain) {
+        return Err(RequestError::OtherChain { peer, chunk, chain }.into());
+    }
+    let is_resyncing = routing.chain(chain).is_some_and(|info| {
+        let syncs = info.state_of(member) == Some(MemberState::Syncing);
+        syncs && info.serving().last().is_some_and(|last| NodeName::from(last) == peer)
+    });
+    if is_resyncing {
+        return Ok(());
+    }
+    Err(RequestError::NotPredecessor { peer, member, chain }.into())
+}
+
+fn check_divergence(divergence: &Divergence) -> Result<()> {
+    let vectors = [&divergence.theirs, &divergence.chains];
+    if vectors.iter().all(|vector| vector.len() <= MAX_EARLIER_EPOCHS + 1) && divergence.blocks.len() <= MAX_RUNS {
+        return Ok(());
+    }
+    Err(RequestError::Shapeless(divergence.chunk).into())
+}
+
+pub(crate) async fn administer(
+    shared: &Shared,
+    by: Requester,
+    (node, action): (StorageId, NodeAction),
+    time: Duration,
+) -> Result<MetaResponse> {
+    info!(peer = %by.name, %node, ?action, "an administrator's command for a storage node");
+    if action == NodeAction::Trust {
+        // A late copy must not vouch for a later fault.
+        shared.consensus.read_barrier().await?;
+        if !shared.state.has_outcome(by.id)? {
+            shared.ask(|reply| Ask::Trust(node, reply)).await??;
+        }
+    }
+    let command = by.once(CommandKind::Administer { node, action });
+    shared.administer(command, time).await.map_err(|mut error| {
+        let address = shared.routing.borrow().nodes.get(&node).map(|known| known.address);
+        let refusal = address.and_then(|address| shared.storage.refusal_of(node.into(), address));
+        if let Some(why) = refusal.filter(|_| error.detail.contains("accept-data-loss")) {
+            let name = NodeName::from(node);
+            error.detail =
+                format!("{name} has data that others lack, and is only locked out ({why}): let it in again first");
+        }
+        error
+    })
+}

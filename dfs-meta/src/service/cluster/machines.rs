@@ -1,0 +1,125 @@
+//! What the key service needs of the metadata group to admit a machine, and where servers have
+//! gone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::keys::{Envelope, PublicKey};
+use dfs_common::wire::machines::{Census, CountedServer, KeyFile, ServerAddresses};
+use dfs_common::wire::meta::{NodeAction, UpdateId};
+use dfs_common::{ErrorCode, MetaPlace, NodeName, Result, Role, StorageId};
+use dfs_namespace::command::CommandKind;
+
+use super::servers::{self, IfRunning};
+use super::status;
+use crate::service::requester::Requester;
+use crate::service::shared::Shared;
+
+pub(crate) fn moved(shared: &Shared) -> Result<ServerAddresses> {
+    let routing = Arc::clone(&shared.routing.borrow());
+    let meta = routing
+        .moved
+        .iter()
+        .map(|(&id, place)| (NodeName::from(id), place.address));
+    let keys = shared.state.moved_key_servers()?.into_iter();
+    let all = meta.chain(keys.map(|(id, address)| (NodeName::new(Role::Keys, id.0), address)));
+    let host = |name| routing.locations.get(&name).and_then(|location| location.host.clone());
+    Ok(all
+        .map(|(name, address)| (name, dfs_common::config::HostPort::new(address, host(name))))
+        .collect())
+}
+
+/// The host names that metadata and key servers have reported.
+pub(crate) fn names(shared: &Shared) -> BTreeMap<NodeName, String> {
+    let routing = shared.routing.borrow();
+    let servers = routing.locations.iter().filter(|(name, _)| name.role != Role::Storage);
+    servers
+        .filter_map(|(&name, location)| Some((name, location.host.clone()?)))
+        .collect()
+}
+
+pub(crate) async fn census(shared: &Arc<Shared>) -> Result<Census> {
+    shared.consensus.read_barrier().await?;
+    let (status, mut issues) = (status::of_cluster(shared).await?, shared.state.revoked()?);
+    issues.extend(
+        status
+            .routing
+            .moved
+            .iter()
+            .map(|(&id, place)| (NodeName::from(id), place.issue)),
+    );
+    let mut servers = BTreeMap::new();
+    let mut count = |name: NodeName, address, takes_part: bool| {
+        // A server has none until the machine that has its place now has reported.
+        let location = status.routing.locations.get(&name);
+        let counted = CountedServer {
+            address,
+            host: location.and_then(|it| it.host.clone()),
+            machine: location.map(|it| it.machine.clone()),
+            issue: issues.get(&name).copied().unwrap_or_default(),
+            is_up: takes_part && location.is_some(),
+        };
+        servers.insert(name, counted);
+    };
+    let reports = shared.consensus.status().self_reports;
+    for (&id, server) in &status.meta {
+        let votes = reports.get(&id).is_some_and(|report| !report.joining);
+        count(id.into(), server.address, server.alive && votes);
+    }
+    for (id, &address) in &status.key_addresses {
+        let name = NodeName::new(Role::Keys, id.0);
+        let mut reports = status
+            .key_servers
+            .iter()
+            .filter(|(other, _)| *other == name)
+            .filter_map(|(_, it)| it.as_ref());
+        count(
+            name,
+            address,
+            reports.any(|report| report.log_index.is_some() && !report.is_behind),
+        );
+    }
+    for (&id, node) in &status.storage {
+        count(id.into(), node.address, node.alive);
+    }
+    let nodes = servers
+        .keys()
+        .chain(issues.keys())
+        .filter(|name| name.role == Role::Storage);
+    Ok(Census {
+        last_node: nodes.map(|name| name.number).max().unwrap_or(0),
+        servers,
+    })
+}
+
+/// Repeating it changes nothing.
+pub(crate) async fn succeed(shared: &Shared, asker: NodeName, to: (NodeName, MetaPlace), time: Duration) -> Result<()> {
+    let by = Requester {
+        name: asker,
+        id: UpdateId::fresh(),
+    };
+    servers::move_server(shared, by, to, IfRunning::Replace, time)
+        .await
+        .map(drop)
+}
+
+pub(crate) async fn retire(shared: &Shared, asker: NodeName, nodes: BTreeSet<StorageId>, time: Duration) -> Result<()> {
+    for node in nodes {
+        let command = Box::new(CommandKind::Administer {
+            node,
+            action: NodeAction::Retire,
+        });
+        match shared.administer(CommandKind::By { asker, command }, time).await {
+            Err(error) if error.code != ErrorCode::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// A key server can certify a metadata server anyway, which would be sent all metadata.
+pub(crate) fn seal_key(shared: &Shared, to: PublicKey) -> Result<Envelope> {
+    let directory = shared.credentials.as_ref().ok_or(ErrorCode::NotSupported)?;
+    Ok(dfs_crypto::envelope::seal_file(to, directory, KeyFile::Metadata)?)
+}

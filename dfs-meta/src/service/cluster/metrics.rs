@@ -1,0 +1,173 @@
+//! What a metadata server reports about its work and its cluster to whoever collects metrics.
+//!
+//! Facts about the whole cluster come from the leader only, so that a server that was cut off does
+//! not contradict it.
+
+use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update};
+use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, MemberState, MetaId};
+use dfs_consensus::ConsensusStatus;
+use dfs_metrics::{MetadataRequest, Reading, Readings};
+
+use super::status::ALIVE_WITHIN_MS;
+use crate::service::shared::Shared;
+
+/// The class in which a request is measured. `None`: it waits for news, so its duration says
+/// nothing, or it is about the work of others.
+pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
+    Some(match request {
+        MetaRequest::Routing { .. } | MetaRequest::Recalls(_) | MetaRequest::Report { .. } => return None,
+        MetaRequest::Read { .. }
+        | MetaRequest::Leased(LeasedRequest::Read { .. })
+        | MetaRequest::ReservedCapability(_)
+        | MetaRequest::Capability { .. } => MetadataRequest::Read,
+        MetaRequest::Change(_) | MetaRequest::Changes(_) | MetaRequest::Leased(LeasedRequest::Change(_)) => {
+            MetadataRequest::Change
+        }
+        MetaRequest::Reserve { .. }
+        | MetaRequest::Release(_)
+        | MetaRequest::WriteLease(_)
+        | MetaRequest::CallBack(_)
+        | MetaRequest::CallbackDone(_)
+        | MetaRequest::AwaitedLock(_)
+        | MetaRequest::Hold(_)
+        | MetaRequest::AllowInodes(_)
+        | MetaRequest::Running { .. } => MetadataRequest::Lease,
+        MetaRequest::Update(Once {
+            what: Update::OpenSession { .. },
+            ..
+        })
+        | MetaRequest::CloseSession { .. }
+        | MetaRequest::KeepAlive(_) => MetadataRequest::Session,
+        MetaRequest::Heartbeat(_)
+        | MetaRequest::Keys(dfs_common::wire::keys::KeyServerRequest::Report(..))
+        | MetaRequest::ResyncDone { .. }
+        | MetaRequest::Diverged(_)
+        | MetaRequest::Reconciled { .. } => MetadataRequest::Heartbeat,
+        MetaRequest::Consensus { .. } => MetadataRequest::Consensus,
+        // Everything else is rare.
+        _ => MetadataRequest::Admin,
+    })
+}
+
+/// The error in an answer, if it has one.
+pub(crate) fn error(answer: &MetaResponse) -> Option<&Error> {
+    static NOT_LEADER: Error = Error {
+        code: ErrorCode::NotLeader,
+        detail: String::new(),
+    };
+    fn first<T>(answers: &[Result<T, Error>]) -> Option<&Error> {
+        answers.iter().find_map(|answer| answer.as_ref().err())
+    }
+    match answer {
+        MetaResponse::NotLeader { .. } => Some(&NOT_LEADER),
+        MetaResponse::Failed(error) => Some(error),
+        MetaResponse::Change(answer) | MetaResponse::Leased(LeasedAnswer::Change { answer, .. }) => {
+            answer.outcome.as_ref().err()
+        }
+        MetaResponse::Changes(answers) => first(answers),
+        MetaResponse::Read(answers) | MetaResponse::Leased(LeasedAnswer::Read { answers, .. }) => first(answers),
+        _ => None,
+    }
+}
+
+pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
+    let engine = shared.consensus.status();
+    let leadership = engine.leadership;
+    let unapplied = engine
+        .last_log_index
+        .unwrap_or(0)
+        .saturating_sub(engine.last_applied_index.unwrap_or(0));
+    readings.set(Reading::Leads, f64::from(u8::from(leadership.is_self)));
+    readings.set(Reading::KnowsLeader, f64::from(u8::from(leadership.leader.is_some())));
+    readings.set(Reading::Term, leadership.term as f64);
+    readings.set(Reading::UnappliedEntries, unapplied as f64);
+    if let Some(report) = engine.self_reports.get(&shared.me) {
+        readings.set(Reading::MetadataDiskBytes, report.room.total_bytes as f64);
+        readings.set(Reading::MetadataDiskFreeBytes, report.room.free_bytes as f64);
+        readings.set(Reading::MetadataDiskReservedBytes, report.room.kept_bytes as f64);
+    }
+    if leadership.is_self {
+        read_cluster(shared, &engine, readings);
+        read_key_service(shared, engine.leadership.term, readings);
+    }
+}
+
+fn read_cluster(shared: &Shared, engine: &ConsensusStatus, readings: &mut Readings) {
+    let routing = shared.routing.borrow().clone();
+    let answers = |id| engine.answered_ms_ago.get(id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS);
+    let silent = routing.meta.keys().filter(|&id| *id != shared.me && !answers(id));
+    let clocks = shared.clock.wrong(shared.me);
+    let clock_error_ns = clocks
+        .values()
+        .map(|ahead_ns| ahead_ns.unsigned_abs())
+        .max()
+        .unwrap_or(0);
+    readings.set(Reading::Servers, routing.meta.len() as f64);
+    readings.set(Reading::ServersDown, silent.count() as f64);
+    readings.set(Reading::ClockErrorSeconds, clock_error_ns as f64 / 1e9);
+
+    let down = routing
+        .nodes
+        .values()
+        .filter(|node| !node.alive && node.duty != Duty::Maintenance);
+    readings.set(Reading::Nodes, routing.nodes.len() as f64);
+    readings.set(Reading::NodesDown, down.count() as f64);
+
+    let domains = dfs_chain::Domains::of(&routing);
+    let narrow = routing.chains.values().filter(|chain| domains.lacks(chain).is_some());
+    readings.set(Reading::ChainsNotSpread, narrow.count() as f64);
+    readings.set(Reading::Machines, domains.count(dfs_chain::DomainKind::Machine) as f64);
+    readings.set(Reading::RoundTripAllowed, f64::from(routing.timing.granted_ms) / 1e3);
+    let conditions: Vec<_> = routing.chains.values().map(ChainInfo::condition).collect();
+    let lacking = conditions
+        .iter()
+        .filter(|&&condition| condition != ChainCondition::Full);
+    let failed = conditions
+        .iter()
+        .filter(|&&condition| condition == ChainCondition::Failed);
+    let syncing = routing.chains.values().filter(|chain| {
+        let mut members = chain.members.iter();
+        members.any(|member| member.state == MemberState::Syncing)
+    });
+    readings.set(Reading::Chains, conditions.len() as f64);
+    readings.set(Reading::ChainsDegraded, lacking.count() as f64);
+    readings.set(Reading::ChainsFailed, failed.count() as f64);
+    readings.set(Reading::ChainsSyncing, syncing.count() as f64);
+
+    let counts = shared.state.counts();
+    let expiring = shared.expiring.lock().list(shared.clock.command_time());
+    readings.set(Reading::ExpiringCertificates, expiring.len() as f64);
+    readings.set(Reading::Sessions, counts.sessions as f64);
+    readings.set(Reading::Inodes, counts.inodes as f64);
+    readings.set(Reading::Orphans, counts.orphans as f64);
+    if let Some(leases) = &*shared.caching.table.lock() {
+        readings.set(Reading::LeasedInodes, leases.leased_inodes() as f64);
+    }
+}
+
+fn read_key_service(shared: &Shared, term: u64, readings: &mut Readings) {
+    let keys = shared.key_reports.lock().status(term, shared.clock.now());
+    if keys.addresses.is_empty() {
+        return;
+    }
+    let reports = || keys.reports.iter().filter_map(|(_, report)| report.as_ref());
+    let leader = reports().find(|report| report.serves);
+    let silent = keys.reports.iter().filter(|(name, report)| {
+        report.is_none() || leader.is_some_and(|leader| leader.unreached.contains(&MetaId(name.number)))
+    });
+    let faulty = reports().filter(|report| report.wrapper_fault.is_some());
+    readings.set(Reading::KeyServers, keys.addresses.len() as f64);
+    readings.set(Reading::KeyServersDown, silent.count() as f64);
+    readings.set(Reading::KeysAvailable, f64::from(u8::from(!keys.lacks_service)));
+    readings.set(Reading::KeyWrappersFailed, faulty.count() as f64);
+    let Some(leader) = leader else { return };
+    readings.set(
+        Reading::KeysBackedUp,
+        f64::from(u8::from(leader.backups.last.is_some())),
+    );
+    readings.set(Reading::VolumesWithoutKeyBackup, leader.backups.uncovered.len() as f64);
+    if let Some(lost) = &leader.lost {
+        readings.set(Reading::FilesWithoutKey, lost.values().flatten().sum::<u64>() as f64);
+    }
+}

@@ -1,0 +1,297 @@
+//! The answer to `dfs status`, from what the leader knows.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use dfs_common::wire::meta::{
+    ClusterStatus, KEEPERS_MAX, Keeper, MetaResponse, MetaStatus, OLD_ADDRESSES_MAX, OldAddress, PANICKED_MAX,
+    Panicked, SessionStatus, ShortTrail, WRONG_CLOCKS_MAX, WrongClock,
+};
+use dfs_common::{InodeId, MetaId, NodeName, Result, Role, RoutingTable, SessionId};
+
+use crate::service::access::key_reports::KeyStatus;
+use crate::service::ask::Ask;
+use crate::service::leader::{Configured, SoftStatus};
+use crate::service::shared::Shared;
+use dfs_consensus::SelfReport;
+use dfs_consensus::clocks::is_near;
+
+/// A metadata server counts as alive if it answered within this time.
+pub(crate) const ALIVE_WITHIN_MS: u64 = 2_000;
+
+/// Every session, from the replicated state and from what this leader heard.
+pub(crate) async fn sessions(shared: &Shared) -> Result<MetaResponse> {
+    let heard = shared.ask(Ask::Sessions).await?;
+    let mut sessions = Vec::new();
+    for info in shared.state.sessions()? {
+        let Some(heard) = heard.get(&info.session) else {
+            continue;
+        };
+        sessions.push(SessionStatus {
+            session: info.session,
+            label: info.label,
+            client: heard.client,
+            opened_at: info.opened_at,
+            silent_ms: heard.silent_ms,
+            open_files: heard.open_files,
+            locked_files: info.locked_files.into(),
+            cached_inodes: shared.cached_by(info.session)?,
+        });
+    }
+    Ok(MetaResponse::Sessions(sessions))
+}
+
+/// Wrong clocks: those of metadata and key servers first, then those of clients.
+fn wrong_clocks(shared: &Shared, keys: &KeyStatus, of_sessions: &BTreeMap<SessionId, i64>) -> Result<Vec<WrongClock>> {
+    const MS: i64 = 1_000_000;
+    let servers = shared
+        .clock
+        .wrong(shared.me)
+        .into_iter()
+        .map(|(id, ns)| (NodeName::from(id), ns));
+    let key_servers = keys.recent.iter().map(|(name, last)| (*name, last.clock_ahead_ns));
+    let mut wrong: Vec<_> = servers
+        .chain(key_servers.filter(|&(_, ns)| !is_near(ns, 0)))
+        .map(|(name, ahead_ns)| WrongClock {
+            whose: name.to_string(),
+            ahead_ms: ahead_ns / MS,
+        })
+        .collect();
+    if !of_sessions.is_empty() {
+        let sessions = shared.state.sessions()?.into_iter();
+        wrong.extend(sessions.filter_map(|info| {
+            Some(WrongClock {
+                ahead_ms: of_sessions.get(&info.session)? / MS,
+                whose: info.label,
+            })
+        }));
+    }
+    wrong.truncate(WRONG_CLOCKS_MAX);
+    Ok(wrong)
+}
+
+/// Metadata servers, storage nodes and clients whose configuration names an address that a metadata
+/// server has left.
+fn old_addresses(
+    shared: &Shared,
+    configured: &Configured,
+    self_reports: &BTreeMap<MetaId, SelfReport>,
+    routing: &RoutingTable,
+) -> Result<Vec<OldAddress>> {
+    let servers = self_reports.iter().map(|(&id, report)| {
+        (
+            NodeName::from(id).to_string(),
+            stale(&report.service.configured, routing),
+        )
+    });
+    let nodes = configured
+        .nodes
+        .iter()
+        .map(|(&id, configured)| (NodeName::from(id).to_string(), stale(configured, routing)));
+    let mut found: Vec<_> = servers.chain(nodes).filter(|(_, stale)| !stale.is_empty()).collect();
+    let old: BTreeMap<_, _> = configured
+        .sessions
+        .iter()
+        .map(|(&session, configured)| (session, stale(configured, routing)))
+        .filter(|(_, stale)| !stale.is_empty())
+        .collect();
+    if !old.is_empty() {
+        let sessions = shared.state.sessions()?.into_iter();
+        found.extend(sessions.filter_map(|info| Some((info.label, old.get(&info.session)?.clone()))));
+    }
+    let each = found.into_iter().flat_map(|(whose, stale)| {
+        stale.into_iter().map(move |server| OldAddress {
+            whose: whose.clone(),
+            server,
+            role: Role::Meta,
+        })
+    });
+    Ok(each.take(OLD_ADDRESSES_MAX).collect())
+}
+
+/// The same for the configurations of key servers, which name both groups.
+fn old_addresses_of_key_servers(shared: &Shared, keys: &KeyStatus, routing: &RoutingTable) -> Result<Vec<OldAddress>> {
+    let moved = shared.state.moved_key_servers()?;
+    let mut found = Vec::new();
+    for (whose, last) in keys.recent.iter().filter(|(_, last)| !last.check_in.follows_moves) {
+        for (name, address) in &last.check_in.configured {
+            let (server, role) = (MetaId(name.number), name.role);
+            let present = match role {
+                Role::Keys => moved.get(&server),
+                _ => routing.moved.get(&server).map(|place| &place.address),
+            };
+            if present.is_some_and(|present| present != address) {
+                found.push(OldAddress {
+                    whose: whose.to_string(),
+                    server,
+                    role,
+                });
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Metadata servers whose address in this configuration is out of date. Only servers that were
+/// moved count: for the others, a configuration may name another address on purpose, in another
+/// network.
+fn stale(configured: &BTreeMap<MetaId, SocketAddr>, routing: &RoutingTable) -> Vec<MetaId> {
+    let moved = routing.moved.iter();
+    moved
+        .filter(|(id, place)| configured.get(id).is_some_and(|&at| at != place.address))
+        .map(|(&id, _)| id)
+        .collect()
+}
+
+/// Servers and mounts that recently hit bugs in dfs.
+fn panicked(
+    shared: &Shared,
+    (soft, keys): (&SoftStatus, &KeyStatus),
+    self_reports: &BTreeMap<MetaId, SelfReport>,
+) -> Result<Vec<Panicked>> {
+    let servers = self_reports
+        .iter()
+        .map(|(&id, report)| (NodeName::from(id), report.panics.clone()));
+    let nodes = soft.panicked_nodes.iter();
+    let nodes = nodes.map(|(id, panics)| (NodeName::from(*id), Some(panics.clone())));
+    let key_servers = keys
+        .recent
+        .iter()
+        .map(|(name, last)| (*name, last.check_in.report.panics.clone()));
+    let mut found: Vec<_> = servers
+        .chain(key_servers)
+        .chain(nodes)
+        .filter_map(|(name, panics)| {
+            Some(Panicked {
+                whose: name.to_string(),
+                panics: panics?,
+            })
+        })
+        .collect();
+    if !soft.panicked_sessions.is_empty() {
+        let all = shared.state.sessions()?.into_iter();
+        found.extend(all.filter_map(|info| {
+            Some(Panicked {
+                panics: soft.panicked_sessions.get(&info.session)?.clone(),
+                whose: format!("mount {}", info.label),
+            })
+        }));
+    }
+    found.truncate(PANICKED_MAX);
+    Ok(found)
+}
+
+fn keepers(shared: &Shared, sessions: &BTreeMap<SessionId, InodeId>) -> Result<Vec<Keeper>> {
+    if sessions.is_empty() {
+        return Ok(Vec::new());
+    }
+    let all = shared.state.sessions()?.into_iter();
+    let keepers = all.filter_map(|info| {
+        Some(Keeper {
+            inode: *sessions.get(&info.session)?,
+            whose: info.label,
+        })
+    });
+    Ok(keepers.take(KEEPERS_MAX).collect())
+}
+
+pub(crate) async fn answer(shared: &Arc<Shared>) -> Result<MetaResponse> {
+    let status = of_cluster(shared).await?;
+    Ok(MetaResponse::Status(Box::new(status)))
+}
+
+pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
+    let soft = shared.ask(Ask::Status).await?;
+    let counts = shared.state.counts();
+    let engine = shared.consensus.status();
+    let routing = Arc::clone(&shared.routing.borrow());
+    let meta: BTreeMap<_, _> = routing
+        .meta
+        .iter()
+        .map(|(&id, &address)| {
+            let status = MetaStatus {
+                address,
+                matched_log_index: engine.matched.get(&id).copied().flatten(),
+                room: engine.self_reports.get(&id).map(|report| report.room),
+                alive: id == shared.me || engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS),
+            };
+            (id, status)
+        })
+        .collect();
+    // Ignore the last report of a server that no longer answers.
+    let mut self_reports = engine.self_reports;
+    self_reports.retain(|id, _| meta.get(id).is_some_and(|status| status.alive));
+    let servers = self_reports.iter().filter(|(_, report)| report.port_taken);
+    let servers = servers.filter_map(|(&id, _)| Some((NodeName::from(id), *routing.meta.get(&id)?)));
+    let nodes = soft.ports_taken.iter();
+    let nodes = nodes.filter_map(|&id| Some((NodeName::from(id), routing.address(id)?)));
+    let keys = shared
+        .key_reports
+        .lock()
+        .status(engine.leadership.term, shared.clock.now());
+    let key_servers = keys.recent.iter().map(|(name, last)| (*name, &last.check_in.report));
+    let key_servers = key_servers.filter_map(|(name, report)| report.port_taken.then_some((name, report.address)));
+    let ports_taken = servers.chain(key_servers).chain(nodes).collect();
+    let panicked = panicked(shared, (&soft, &keys), &self_reports)?;
+    let mut old_addresses = old_addresses(shared, &soft.configured, &self_reports, &routing)?;
+    old_addresses.extend(old_addresses_of_key_servers(shared, &keys, &routing)?);
+    old_addresses.truncate(OLD_ADDRESSES_MAX);
+    let unheard = meta.iter().filter(|(_, it)| it.alive && it.room.is_none());
+    let unheard = unheard.map(|(&id, _)| NodeName::from(id));
+    let unheard = unheard
+        .chain(soft.unheard.iter().map(|&id| id.into()))
+        .chain(keys.unheard.iter().copied())
+        .collect();
+    let recorded = shared.state.health()?;
+    let mut status = ClusterStatus {
+        clocks: wrong_clocks(shared, &keys, &soft.wrong_clocks)?,
+        key_servers: keys.reports,
+        lacks_key_service: keys.lacks_service,
+        key_addresses: shared.key_addresses()?,
+        unheard,
+        locked_out: BTreeMap::new(),
+        unconfirmed: Vec::new(),
+        short_trail: short_trail(shared)?,
+        slow_links: soft.slow_links,
+        expiring: shared.expiring.lock().list(shared.clock.command_time()),
+        cluster: shared.cluster,
+        leader: engine.leadership.leader,
+        term: engine.leadership.term,
+        log_index: engine.last_log_index.unwrap_or(0),
+        meta,
+        storage: soft.storage,
+        routing: routing.as_ref().clone(),
+        resyncs: soft.resyncs,
+        sessions: soft.sessions,
+        inodes: counts.inodes,
+        orphans: counts.orphans,
+
+        old_addresses,
+        keepers: keepers(shared, &soft.keepers)?,
+        ports_taken,
+        panicked,
+        muted: recorded.muted(shared.clock.command_time()),
+    };
+    status.locked_out = locked_out(shared, &status);
+    status.unconfirmed = dfs_health::unconfirmed(&status, recorded.present(), soft.led_ms);
+    Ok(status)
+}
+
+/// Servers that seem to be down, and whose connections this one refuses.
+fn locked_out(shared: &Shared, status: &ClusterStatus) -> BTreeMap<NodeName, String> {
+    let refused = |(name, address)| Some((name, shared.storage.refusal_of(name, address)?));
+    dfs_health::silent_servers(status).filter_map(refused).collect()
+}
+
+fn short_trail(shared: &Shared) -> Result<Option<ShortTrail>> {
+    let Some(oldest) = shared.state.audit_cut_at()? else {
+        return Ok(None);
+    };
+    let age_s = shared.clock.command_time().nanos.saturating_sub(oldest.nanos) / 1_000_000_000;
+    let (seconds, wanted_days) = (
+        u32::try_from(age_s.max(0)).unwrap_or(u32::MAX),
+        shared.state.audit_days()?,
+    );
+    Ok((seconds / (24 * 60 * 60) < wanted_days).then_some(ShortTrail { seconds, wanted_days }))
+}

@@ -1,0 +1,47 @@
+//! Lists conflicts, and records how they are resolved.
+
+use std::sync::Arc;
+
+use dfs_common::conflict::{ConflictId, Resolution};
+use dfs_common::wire::meta::MetaResponse;
+use dfs_common::{InodeId, Result};
+use dfs_namespace::command::CommandKind;
+use dfs_namespace::state::Paths;
+
+use super::sessions::LABEL_MAX_BYTES;
+use crate::service::request_error::RequestError;
+use crate::service::shared::Shared;
+
+/// Conflicts in one page.
+const CONFLICT_PAGE_MAX: u32 = 256;
+
+pub(crate) async fn list(
+    shared: &Arc<Shared>,
+    after: Option<(InodeId, ConflictId)>,
+    limit: u32,
+    paths: Paths,
+) -> Result<MetaResponse> {
+    shared.consensus.read_barrier().await?;
+    let limit = limit.clamp(1, CONFLICT_PAGE_MAX) as usize;
+    let (conflicts, end) = shared
+        .blocking(move |state| state.conflicts(after, limit, paths))
+        .await?;
+    Ok(MetaResponse::Conflicts { conflicts, end })
+}
+
+pub(crate) fn resolution((inode, conflict): (InodeId, ConflictId), how: Resolution, by: String) -> Result<CommandKind> {
+    if by.len() > LABEL_MAX_BYTES {
+        return Err(RequestError::TooLong {
+            what: "a name",
+            bytes: by.len(),
+            limit: LABEL_MAX_BYTES,
+        }
+        .into());
+    }
+    Ok(CommandKind::ResolveConflict {
+        inode,
+        conflict,
+        how,
+        by,
+    })
+}

@@ -1,0 +1,279 @@
+//! Requests about the namespace: single changes, and reads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::hold::ListGrant;
+use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
+use dfs_common::wire::meta::{AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, MAX_BEHIND, MetaResponse, Run};
+use dfs_common::wire::namespace::{
+    Attributes, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, READS_MAX, SetAccess,
+};
+use dfs_common::{ErrorCode, Hold, InodeId, Reason, Result, SessionId, UserId};
+use dfs_lease::ReadMark;
+use dfs_namespace::Obstacle;
+use tokio::time::Instant;
+
+use super::volumes;
+use crate::service::grants::caching::Made;
+use crate::service::shared::Shared;
+
+/// A user's request with more reads counts as long: each read may climb a thousand directories.
+const SHORT_USER_READS_MAX: usize = 2;
+
+/// Why a request about the namespace is refused before the state decides about it.
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("process {process} has waited longer for a lock of inode {inode}")]
+    NotFirst { process: u32, inode: InodeId },
+    #[error("process {asker} waits for a lock whose owner, process {holder} of session {session}, waits for it")]
+    Deadlock {
+        asker: u32,
+        holder: u32,
+        session: SessionId,
+    },
+    #[error("{0} reads in one request; {max} are allowed", max = READS_MAX)]
+    Reads(usize),
+}
+
+impl Reason for Refusal {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::NotFirst { .. } => ErrorCode::LockConflict,
+            Self::Deadlock { .. } => ErrorCode::Deadlock,
+            Self::Reads(_) => ErrorCode::InvalidArgument,
+        }
+    }
+}
+
+async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -> Result<Made> {
+    // A repeated request gets the answer of the change that was already made, even on a full disk.
+    if change.op.takes_room()
+        && let Err(refused) = shared.check_room()
+        && !shared.state.is_answered(change.session, change.sequence)?
+    {
+        return Err(refused);
+    }
+    if let NamespaceOp::SetAccess {
+        access: SetAccess::Own(list),
+        ..
+    } = &change.op
+        && !shared.state.is_answered(change.session, change.sequence)?
+    {
+        shared.state.check_roles(list)?;
+    }
+    let lock = match change.op {
+        NamespaceOp::Lock { inode, lock, waits } => Some((inode, lock, waits)),
+        _ => None,
+    };
+    if let Some((inode, lock, true)) = lock {
+        let request = (change.session, change.sequence);
+        let before = shared.lock_queue.lock().before(Instant::now(), inode, &lock);
+        if let Some(first) = shared.first_in_line(inode, &lock, &before)
+            && !shared.lock_queue.lock().was_admitted(request)
+            && !shared.state.is_answered(change.session, change.sequence)?
+        {
+            return Err(Refusal::NotFirst {
+                process: first.process,
+                inode,
+            }
+            .into());
+        }
+        shared.lock_queue.lock().admit(request);
+    }
+    shared.prepare_hold(&mut change)?;
+    volumes::await_inode(shared, &change, time).await?;
+    let (session, epoch) = (change.session, change.hold);
+    let returned = match &change.op {
+        NamespaceOp::ReturnHolds { inodes, .. } => Some(inodes.clone()),
+        NamespaceOp::ReturnLocks { .. } => Some(Vec::new()),
+        _ => None,
+    };
+    let made = shared.change(change, Instant::now() + time).await?;
+    if let Some(inodes) = returned.filter(|_| made.outcome.is_ok()) {
+        shared.note_returned(session, &inodes);
+    }
+    if let (Ok(NamespaceChange::Entry { held: true, .. }), Some(epoch)) = (&made.outcome, epoch) {
+        shared.leases(|table, _| table.note_writer(Hold { session, epoch }))?;
+    }
+    if let Some((inode, lock, _)) = lock.filter(|_| made.outcome.is_ok()) {
+        shared.lock_queue.lock().got(inode, &lock);
+    }
+    Ok(made)
+}
+
+pub(crate) async fn change(shared: &Arc<Shared>, change: ChangeRequest, time: Duration) -> Result<MetaResponse> {
+    let session = change.session;
+    let made = make(shared, change, time).await?;
+    Ok(MetaResponse::Change(change_answer(shared, session, &made)))
+}
+
+/// The answer to a change, with the attributes that a client would ask for next.
+fn change_answer(shared: &Shared, session: SessionId, made: &Made) -> ChangeAnswer {
+    let parents = match made.outcome {
+        Ok(_) => shared.present(session, &made.affected),
+        Err(_) => Vec::new(),
+    };
+    ChangeAnswer {
+        outcome: made.outcome.clone(),
+        parents,
+        list: match &made.outcome {
+            Ok(NamespaceChange::Entry {
+                attributes, held: true, ..
+            }) => shared.state.list_grant(session, attributes.inode),
+            _ => ListGrant::NoList,
+        },
+    }
+}
+
+/// Looks for a lock that conflicts with the one that a call waits for.
+pub(crate) async fn awaited_lock(shared: &Arc<Shared>, awaited: &AwaitedLock, time: Duration) -> Result<MetaResponse> {
+    let session = awaited.lock.owner.session;
+    if awaited.behind.len() > MAX_BEHIND || awaited.behind.iter().any(|(owner, _)| owner.session != session) {
+        return Err(ErrorCode::BadMessage.into());
+    }
+    let test = NamespaceRead::TestLock {
+        inode: awaited.inode,
+        lock: awaited.lock,
+    };
+    let (mut answers, _) = read_marked(shared, session, &Arc::new(vec![test]), time).await?;
+    let Some(NamespaceAnswer::Lock(held)) = answers.pop().transpose()? else {
+        return Err(ErrorCode::Internal.into());
+    };
+    let before = shared
+        .lock_queue
+        .lock()
+        .ask(Instant::now(), awaited.inode, awaited.wait, awaited.lock);
+    if let Some(held) = held
+        && awaited.fails_in_deadlock
+        && shared.lock_waits.lock().report(awaited, held.owner)
+    {
+        return Err(Refusal::Deadlock {
+            asker: awaited.lock.process,
+            holder: held.process,
+            session: held.owner.session,
+        }
+        .into());
+    }
+    Ok(MetaResponse::AwaitedLock(AwaitedAnswer {
+        held: held.or_else(|| shared.first_in_line(awaited.inode, &awaited.lock, &before)),
+        ahead: u32::try_from(before.len()).unwrap_or(u32::MAX),
+    }))
+}
+
+/// Answers a request and leases what the answer describes.
+pub(crate) async fn leased(shared: &Arc<Shared>, request: LeasedRequest, time: Duration) -> Result<MetaResponse> {
+    let answer = match request {
+        LeasedRequest::Read { session, reads } => {
+            let reads = Arc::new(reads);
+            let (answers, since) = read_marked(shared, session, &reads, time).await?;
+            let described = reads.iter().zip(&answers);
+            let inodes = described.flat_map(|(read, answer)| dfs_lease::subjects(read, answer));
+            let grant = shared.grant(session, since, inodes);
+            LeasedAnswer::Read { answers, grant }
+        }
+        LeasedRequest::Change(change) => {
+            let session = change.session;
+            let made = make(shared, change, time).await?;
+            let answer = change_answer(shared, session, &made);
+            let touched = made.affected;
+            let inodes = touched.iter().copied();
+            let grant = made.since.and_then(|since| shared.grant(session, since, inodes));
+            LeasedAnswer::Change { answer, grant, touched }
+        }
+    };
+    Ok(MetaResponse::Leased(answer))
+}
+
+/// Notes whether the session runs programs from the file, and answers whether others do.
+pub(crate) fn running(shared: &Shared, session: SessionId, inode: InodeId, run: Option<Run>) -> Result<MetaResponse> {
+    let elsewhere = shared.leases(|table, _| {
+        if let Some(run) = run {
+            table.hear_run(session, inode, run);
+        }
+        table.runners(inode).any(|other| other != session)
+    })?;
+    // Checked only now, so that the end of the session cannot come in between.
+    if run.is_some() && !shared.state.has_session(session)? {
+        shared.leases(|table, _| table.end_programs(session))?;
+        return Err(ErrorCode::SessionExpired.into());
+    }
+    Ok(MetaResponse::Running(elsewhere))
+}
+
+pub(crate) async fn read(
+    shared: &Arc<Shared>,
+    session: SessionId,
+    reads: Vec<NamespaceRead>,
+    time: Duration,
+) -> Result<MetaResponse> {
+    let (answers, _) = read_marked(shared, session, &Arc::new(reads), time).await?;
+    Ok(MetaResponse::Read(answers))
+}
+
+/// Whether these reads may take too long for the thread that answers heartbeats.
+fn is_long(shared: &Shared, session: SessionId, reads: &[NamespaceRead]) -> Result<bool> {
+    if reads.iter().any(NamespaceRead::is_long) {
+        return Ok(true);
+    }
+    if reads.len() <= SHORT_USER_READS_MAX || !shared.state.has_users() {
+        return Ok(false);
+    }
+    Ok(shared.state.owner_of(session)?.and_then(UserId::of).is_some())
+}
+
+/// The attributes in an answer.
+fn described(answer: &NamespaceAnswer) -> impl Iterator<Item = &Attributes> {
+    let (one, listed) = match answer {
+        NamespaceAnswer::Attributes(attributes) => (Some(attributes), [].iter()),
+        NamespaceAnswer::Directory { entries, .. } => (None, entries.iter()),
+        _ => (None, [].iter()),
+    };
+    one.into_iter().chain(listed.map(|entry| &entry.attributes))
+}
+
+/// Answers questions from one state. The mark is for leases on what the answers describe.
+async fn read_marked(
+    shared: &Arc<Shared>,
+    session: SessionId,
+    reads: &Arc<Vec<NamespaceRead>>,
+    time: Duration,
+) -> Result<(Vec<Result<NamespaceAnswer>>, ReadMark)> {
+    if reads.len() > READS_MAX {
+        return Err(Refusal::Reads(reads.len()).into());
+    }
+    let is_long = is_long(shared, session, reads)?;
+    let until = Instant::now() + time;
+    let mut claims = Vec::new();
+    loop {
+        shared.consensus.read_barrier().await?;
+        let since = shared.reading()?;
+        let usage = *shared.usage.borrow();
+        // sled's cache answers point reads in microseconds, which costs less than a change of
+        // threads.
+        let answers = if is_long {
+            let reads = Arc::clone(reads);
+            shared
+                .blocking(move |state| Result::<_>::Ok(state.read(session, &reads, usage)))
+                .await?
+        } else {
+            shared.state.read(session, reads, usage)
+        };
+        match answers {
+            Ok(mut answers) => {
+                // Files that other mounts write to are read again once their writes have arrived.
+                let files = dfs_lease::files(&answers);
+                if let Some(claim) = shared.claim_written(session, files, until).await? {
+                    claims.push(claim);
+                    continue;
+                }
+                shared.mark_written(session, &mut answers)?;
+                shared.note_volumes(session, answers.iter().flatten().flat_map(described));
+                shared.denials.reads(session, reads, &answers);
+                return Ok((answers, since));
+            }
+            Err(Obstacle::Held { inode, hold }) => shared.recall_for_reads((hold, inode), reads, until).await?,
+            Err(obstacle) => shared.clear(obstacle, until).await?,
+        }
+    }
+}

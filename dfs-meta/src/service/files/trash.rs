@@ -1,0 +1,45 @@
+//! Lists and empties the trash.
+
+use std::time::Duration;
+
+use dfs_common::wire::meta::MetaResponse;
+use dfs_common::{InodeId, Result, SessionId, TrashId};
+use dfs_namespace::command::CommandKind;
+use tracing::info;
+
+use crate::service::request_error::RequestError;
+use crate::service::requester::Requester;
+use crate::service::shared::Shared;
+
+/// Entries of the trash in one request or answer.
+const TRASH_PAGE_MAX: u32 = 512;
+
+pub(crate) async fn list(
+    shared: &Shared,
+    below: (SessionId, InodeId),
+    after: Option<TrashId>,
+    limit: u32,
+) -> Result<MetaResponse> {
+    shared.consensus.read_barrier().await?;
+    let limit = limit.clamp(1, TRASH_PAGE_MAX) as usize;
+    let (entries, next) = shared.blocking(move |state| state.trash(below, after, limit)).await?;
+    Ok(MetaResponse::Trash { entries, next })
+}
+
+pub(crate) async fn empty(
+    shared: &Shared,
+    by: Requester,
+    entries: Vec<TrashId>,
+    time: Duration,
+) -> Result<MetaResponse> {
+    if entries.len() > TRASH_PAGE_MAX as usize {
+        return Err(RequestError::TooMany {
+            count: entries.len(),
+            what: "entries of the trash",
+            limit: TRASH_PAGE_MAX as usize,
+        }
+        .into());
+    }
+    info!(peer = %by.name, entries = entries.len(), "the trash is emptied");
+    shared.administer(by.once(CommandKind::EmptyTrash(entries)), time).await
+}

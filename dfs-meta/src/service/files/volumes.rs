@@ -1,0 +1,133 @@
+//! Volumes: allowances of sessions, opens to record, and what administrators change.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, MetaResponse};
+use dfs_common::wire::namespace::NamespaceOp;
+use dfs_common::{Account, ErrorCode, InodeId, NodeName, Result, SessionId, VolumeChange, VolumeId};
+use dfs_namespace::command::{CommandKind, Open, Outcome};
+use tokio::time::Instant;
+use tracing::info;
+
+use crate::service::requester::Requester;
+use crate::service::shared::{Applied, Shared, unexpected};
+
+/// Removed files count until their chunks are gone. A creation that finds a volume full waits for
+/// that.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(crate) async fn allow(
+    shared: &Shared,
+    by: Requester,
+    request: AllowanceRequest,
+    time: Duration,
+) -> Result<MetaResponse> {
+    match shared.propose(by.once(CommandKind::AllowOwner(request)), time).await? {
+        Outcome::Allowed(allowed) => allowed.map(MetaResponse::Allowed),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Waits for a moment if a change would exceed the number of inodes that its volume or owner may
+/// have.
+pub(crate) async fn await_inode(shared: &Shared, change: &ChangeRequest, time: Duration) -> Result<()> {
+    let (NamespaceOp::Create { parent, .. }
+    | NamespaceOp::CreateUnnamed { parent, .. }
+    | NamespaceOp::Mkdir { parent, .. }
+    | NamespaceOp::Mknod { parent, .. }
+    | NamespaceOp::Symlink { parent, .. }) = change.op
+    else {
+        return Ok(());
+    };
+    let until = Instant::now() + time.min(PATIENCE);
+    while shared.state.has_no_inode_left(parent, change)? && Instant::now() < until && shared.state.counts().orphans > 0
+    {
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+pub(crate) async fn list(shared: &Shared) -> Result<MetaResponse> {
+    shared.consensus.read_barrier().await?;
+    shared.blocking(Applied::volumes).await.map(MetaResponse::Volumes)
+}
+
+pub(crate) async fn quotas(shared: &Shared, volume: VolumeId, after: Option<Account>) -> Result<MetaResponse> {
+    shared.consensus.read_barrier().await?;
+    shared
+        .blocking(move |state| state.quotas(volume, after))
+        .await
+        .map(MetaResponse::Quotas)
+}
+
+pub(crate) async fn opens(
+    shared: &Shared,
+    asker: NodeName,
+    (session, inode): (SessionId, InodeId),
+    uid: u32,
+) -> Result<MetaResponse> {
+    let uid = Some(uid);
+    note_open(
+        shared,
+        Open {
+            session,
+            asker,
+            inode,
+            uid,
+        },
+    )
+    .await?;
+    Ok(MetaResponse::Administered)
+}
+
+/// Adds it to the audit trail if the file's volume asks for that.
+pub(crate) async fn note_open(shared: &Shared, open: Open) -> Result<()> {
+    let recorded = shared.notices()?.recorded;
+    if !recorded.is_empty()
+        && shared
+            .state
+            .volume_of(open.inode)?
+            .is_some_and(|volume| recorded.contains(&volume))
+    {
+        return shared
+            .opens
+            .note(open)?
+            .await
+            .unwrap_or(Err(ErrorCode::NotLeader.into()));
+    }
+    Ok(())
+}
+
+pub(crate) async fn set(
+    shared: &Arc<Shared>,
+    by: Requester,
+    (directory, change): (InodeId, VolumeChange),
+    time: Duration,
+) -> Result<MetaResponse> {
+    let until = Instant::now() + time;
+    info!(peer = %by.name, %directory, ?change, "an administrator changes a volume");
+    let command = by.once(CommandKind::ChangeVolume { directory, change });
+    let done = shared
+        .propose_claimed(command, SessionId::SYSTEM, &[directory], until)
+        .await?;
+    match done {
+        (Outcome::Administered(done), _) => done?,
+        (other, _) => return Err(unexpected(&other)),
+    }
+    // A new limit counts from the answer on, also for mounts that were allowed more before.
+    if let VolumeChange::Limits(limits) | VolumeChange::Quota(_, limits) = change
+        && limits.inodes.is_some()
+    {
+        let holds = shared.state.inode_allowances(directory)?;
+        for &hold in &holds {
+            shared.leases(|table, now_ms| table.recall_epoch(now_ms, hold))?;
+        }
+        for hold in holds {
+            shared.recall_holds(hold, None, until).await?;
+        }
+    }
+    Ok(MetaResponse::Administered)
+}

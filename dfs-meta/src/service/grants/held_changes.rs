@@ -1,0 +1,89 @@
+//! Batches of changes that a mount has made under its holds.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::meta::{HeldChange, MAX_CHANGES_TOGETHER, MetaResponse, Premise};
+use dfs_common::wire::namespace::NamespaceOp;
+use dfs_common::{ErrorCode, InodeId, Reason, Result, SessionId};
+use dfs_namespace::command::{CommandKind, Outcome};
+use tokio::time::Instant;
+
+use crate::service::shared::{Shared, unexpected};
+
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("{0} changes in one request; up to {max} of one session are allowed", max = MAX_CHANGES_TOGETHER)]
+    TooMany(usize),
+    #[error("session {0} reports a change that no mount makes under a hold")]
+    NotHeld(SessionId),
+    #[error("the user of session {0} may not change inode {1}")]
+    NoRight(SessionId, InodeId),
+}
+
+impl Reason for Refusal {
+    fn code(&self) -> ErrorCode {
+        match self {
+            Self::TooMany(_) | Self::NotHeld(_) => ErrorCode::BadMessage,
+            Self::NoRight(..) => ErrorCode::AccessDenied,
+        }
+    }
+}
+
+fn affected(changes: &[HeldChange]) -> BTreeSet<InodeId> {
+    let mut inodes = BTreeSet::new();
+    for HeldChange { request, premise } in changes {
+        inodes.extend(request.op.parents().chain(request.op.subject()));
+        inodes.extend(premise.versions().iter().map(|version| version.inode));
+    }
+    inodes
+}
+
+/// The group checks each change when it applies it. But by then others have returned their leases,
+/// and a batch has passed none of the leader's checks of single changes.
+pub(crate) fn check_of_user(shared: &Shared, session: SessionId, changes: &[HeldChange]) -> Result<()> {
+    for HeldChange { request, .. } in changes {
+        if !request.op.can_be_held() || request.hold.is_none() || request.shown.is_none() {
+            return Err(Refusal::NotHeld(session).into());
+        }
+        // Reservations bound all other changes that take room.
+        let is_link = matches!(request.op, NamespaceOp::Link { .. });
+        if is_link && !shared.state.is_answered(session, request.sequence)? {
+            shared.check_room()?;
+        }
+    }
+    if changes.len() > MAX_CHANGES_TOGETHER {
+        return Err(Refusal::TooMany(changes.len()).into());
+    }
+    let mut leased = affected(changes);
+    shared.leases(|table, _| leased.retain(|&inode| table.is_used_by_others(session, inode)))?;
+    match leased
+        .into_iter()
+        .find(|&inode| !shared.state.may_disturb(session, inode))
+    {
+        Some(inode) => Err(Refusal::NoRight(session, inode).into()),
+        None => Ok(()),
+    }
+}
+
+pub(crate) async fn apply(shared: &Arc<Shared>, mut changes: Vec<HeldChange>, time: Duration) -> Result<MetaResponse> {
+    let session = changes
+        .first()
+        .map_or(SessionId::SYSTEM, |change| change.request.session);
+    if changes.len() > MAX_CHANGES_TOGETHER || changes.iter().any(|change| change.request.session != session) {
+        return Err(Refusal::TooMany(changes.len()).into());
+    }
+    // A premise recalls the leases on what it names, so it must not name just anything.
+    for HeldChange { request, premise } in &mut changes {
+        if premise.versions().len() > request.op.names().count() + 1 {
+            *premise = Premise::Hold;
+        }
+    }
+    let affected = Vec::from_iter(affected(&changes));
+    let (command, until) = (CommandKind::HeldChanges(changes), Instant::now() + time);
+    match shared.propose_claimed(command, session, &affected, until).await? {
+        (Outcome::Changes(answers), _) => Ok(MetaResponse::Changes(answers)),
+        (other, _) => Err(unexpected(&other)),
+    }
+}
