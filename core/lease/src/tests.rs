@@ -15,6 +15,8 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod holds;
+
 const MOUNTS: usize = 3;
 const DIRECTORY: InodeId = InodeId(1);
 const FILES: [InodeId; 2] = [InodeId(2), InodeId(3)];

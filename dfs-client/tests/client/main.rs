@@ -16,6 +16,7 @@ mod holds;
 mod late_answers;
 mod model;
 mod model_regressions;
+mod paths;
 mod sharing;
 mod silent_logs;
 mod two_mounts;

@@ -280,6 +280,22 @@ mod tests {
     }
 
     #[test]
+    fn reserved_numbers_can_be_written_and_not_read() {
+        let known = Capabilities::default();
+        let range = key(3).grant_reserved(ALICE, SessionId(5), 10..20).unwrap();
+        let wider = Capability { following: 99, ..range };
+        assert!(known.present(Some(key(3)), ALICE, &[wider]).is_err());
+        known.present(Some(key(3)), ALICE, &[range]).unwrap();
+        let allows = |epoch, user, request| known.check(Some(key(epoch)), user, &request).is_ok();
+        let writable = [9, 10, 19, 20].map(|data| allows(3, ALICE, remove(&[data], CutEpoch::NONE)));
+        assert_eq!(writable, [false, true, true, false]);
+        assert!(!allows(3, ALICE, read(10, 5)));
+        assert!(!allows(3, ALICE, remove(&[10], CutEpoch(1))));
+        assert!(!allows(3, BOB, remove(&[10], CutEpoch::NONE)));
+        assert!(!allows(4, ALICE, remove(&[10], CutEpoch::NONE)));
+    }
+
+    #[test]
     fn capabilities_end_with_their_epoch_and_cannot_be_made_up() {
         let known = Capabilities::default();
         let capability = key(3).grant(

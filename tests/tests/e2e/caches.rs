@@ -74,6 +74,45 @@ fn another_mounts_changes_of_names_and_attributes_are_seen_at_once() {
     }
 }
 
+/// In a directory that nobody has changed lately, the kernel keeps names until they are expired.
+#[test]
+fn names_in_quiet_directories_are_kept_by_the_kernel_and_still_follow_changes() {
+    const ROUNDS: usize = 12;
+    let mut cluster = DevCluster::up();
+    for round in 0..ROUNDS {
+        fs::create_dir_all(cluster.mount.join(format!("{round}/sub"))).unwrap();
+        fs::write(cluster.mount.join(format!("{round}/file")), b"x").unwrap();
+    }
+    let (one, two) = (cluster.mount.clone(), cluster.mount_again());
+    thread::sleep(Duration::from_millis(1_200));
+    let pid = cluster.pid_of_mount(&two);
+    let is_answered_by_the_kernel = |_| {
+        let file = two.join("0/file");
+        assert!(!missing(&file) && !missing(&file));
+        shell(&format!("kill -STOP {pid}"));
+        thread::sleep(Duration::from_millis(60));
+        let asking = thread::spawn(move || missing(&file));
+        thread::sleep(Duration::from_millis(60));
+        let is_answered = asking.is_finished();
+        shell(&format!("kill -CONT {pid}"));
+        !asking.join().unwrap() && is_answered
+    };
+    assert!((0..20).any(is_answered_by_the_kernel));
+    for round in 0..ROUNDS {
+        let at = |root: &Path, name: &str| root.join(round.to_string()).join(name);
+        for _ in 0..2 {
+            assert!(!missing(&at(&two, "file")) && !missing(&at(&two, "sub")));
+            thread::sleep(Duration::from_millis(30));
+        }
+        let name = if round % 2 == 0 { "file" } else { "moved" };
+        fs::rename(at(&two, "file"), at(&two, name)).unwrap();
+        fs::remove_file(at(&one, name)).unwrap();
+        assert!(missing(&at(&two, name)), "round {round}");
+        fs::rename(at(&one, "sub"), at(&one, "other")).unwrap();
+        assert!(missing(&at(&two, "sub")), "round {round}");
+    }
+}
+
 /// Entries of a directory that takes several answers to list.
 const LARGE: usize = 1_500;
 

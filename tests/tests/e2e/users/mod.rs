@@ -2,6 +2,7 @@
 //! their machines send.
 
 mod attacks;
+mod holds;
 mod hostile;
 mod hosts;
 mod matrix;

@@ -337,3 +337,39 @@ fn existing_inodes_are_held_if_their_attributes_say_everything() {
     bench.submit(CommandKind::Release(hold));
     assert!(matches!(bench.submit(theirs), Outcome::Held(held) if held.len() == 1));
 }
+
+/// A server that replays a log of format 18 must get the rows that the others have.
+#[test]
+fn commands_of_format_18_grant_no_holds_in_volumes() {
+    let mut bench = Bench::new();
+    let directory = bench.mkdir(TOP, "volume").unwrap().inode;
+    let limits = dfs_common::VolumeLimits::default();
+    bench.submit(CommandKind::SetVolume { directory, limits });
+    let (session, epoch) = (bench.session, bench.reserve(InodeId(0)).epoch);
+    let hold = Hold { session, epoch };
+    let mut is_held = |text, command: fn(ChangeRequest) -> CommandKind| {
+        let hold = Some(epoch);
+        let request = ChangeRequest {
+            hold,
+            ..bench.request(create_op(directory, text))
+        };
+        match bench.submit(command(request)) {
+            Outcome::Change(Ok(NamespaceChange::Entry { held, .. })) => held,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert!(!is_held("old", CommandKind::ChangeOfFormat18));
+    assert!(is_held("new", CommandKind::CheckedChange));
+    let old = bench.submit(CommandKind::HoldOutsideVolumes {
+        hold,
+        directory,
+        files: Vec::new(),
+    });
+    assert!(matches!(old, Outcome::Held(held) if held.is_empty()));
+    let new = bench.submit(CommandKind::Hold {
+        hold,
+        directory,
+        files: Vec::new(),
+    });
+    assert!(matches!(new, Outcome::Held(held) if held.len() == 1));
+}
