@@ -135,6 +135,13 @@ impl Shown {
         *known_ms = until_ms.max(*known_ms);
     }
 
+    /// Another mount is about to change these inodes, and may well do so again.
+    pub fn recalled(&mut self, now_ms: u64, inodes: &[InodeId]) {
+        for &inode in inodes {
+            self.note_busy(now_ms, inode, now_ms + BUSY_ELSEWHERE_MS);
+        }
+    }
+
     /// This mount has made a change. After a rename the kernel keeps the name that it has cached,
     /// but in another place.
     pub fn changed_here(&mut self, now_ms: u64, op: &NamespaceOp) {
@@ -174,9 +181,6 @@ impl Shown {
         }
         self.forget(now_ms);
         let inodes: BTreeSet<_> = inodes.iter().copied().collect();
-        for &inode in &inodes {
-            self.note_busy(now_ms, inode, now_ms + BUSY_ELSEWHERE_MS);
-        }
         for given in self.brief.iter_mut().chain(&mut self.lasting) {
             let is_inode = inodes.contains(&given.inode);
             let is_parent = given.parent.is_some_and(|parent| inodes.contains(&parent));
@@ -316,14 +320,14 @@ mod tests {
     #[test]
     fn answers_are_brief_for_a_while_where_something_has_changed() {
         let mut shown = Shown::default();
-        shown.changed(0, &[FILE]);
+        shown.recalled(0, &[FILE]);
         shown.changed_here(0, &rename(name(DIRECTORY, "a"), name(DIRECTORY, "b")));
         let busy = |shown: &Shown, now_ms| [TOP, DIRECTORY, FILE].map(|inode| shown.is_busy(now_ms, inode));
         assert_eq!(busy(&shown, 1), [false, true, true]);
         assert_eq!(busy(&shown, BUSY_HERE_MS), [false, false, true]);
         assert_eq!(busy(&shown, BUSY_ELSEWHERE_MS), [false; 3]);
         let many: Vec<_> = (10..10 + 3 * BUSY_MAX as u64).map(InodeId).collect();
-        shown.changed(10_000, &many);
+        shown.recalled(10_000, &many);
         assert!(shown.busy.len() <= BUSY_MAX && many.iter().all(|&inode| shown.is_busy(10_001, inode)));
     }
 }

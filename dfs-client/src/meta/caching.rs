@@ -176,6 +176,7 @@ impl Session {
             if self.id() != session {
                 return Ok(());
             }
+            inner.shown.recalled(self.now_ms(), &recalls.inodes);
             inner.recall(&recalls)
         };
         if heard == RunHeard::Former {

@@ -66,7 +66,7 @@ fn a_user_gains_nothing_by_holds_and_a_program_works_by_path() {
             }),
         };
         let answer = it.meta(&MetaRequest::Changes(vec![HeldChange { request, premise }]));
-        matches!(answer, Ok(MetaResponse::Changes(answers)) if answers[0].outcome.is_ok())
+        matches!(answer, Ok(MetaResponse::Changes(answers)) if answers[0].is_ok())
     };
     let mkdir = |parent, text| NamespaceOp::Mkdir {
         parent,
