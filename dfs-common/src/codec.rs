@@ -13,6 +13,19 @@ const CONFIG: Configuration<LittleEndian, Fixint> = bincode::config::standard()
     .with_little_endian()
     .with_fixed_int_encoding();
 
+/// Enough for an inode or a small message. A buffer that began empty would grow six times for it.
+const USUAL_BYTES: usize = 384;
+
+struct Buffer(Vec<u8>);
+
+impl bincode::enc::write::Writer for Buffer {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 enum BadMessage {
     #[error("a message cannot be encoded: {0}")]
@@ -41,7 +54,13 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
 
 /// [`encode`] for what is not sent as one message.
 pub fn encode_within<const LIMIT: usize, T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
-    let bytes = bincode::serde::encode_to_vec(value, CONFIG).map_err(BadMessage::NotEncoded)?;
+    let mut buffer = Buffer(Vec::with_capacity(USUAL_BYTES));
+    bincode::serde::encode_into_writer(value, &mut buffer, CONFIG).map_err(BadMessage::NotEncoded)?;
+    let Buffer(mut bytes) = buffer;
+    // Rows stay in memory for a while, and most are far smaller.
+    if bytes.len() < USUAL_BYTES / 2 {
+        bytes = bytes.as_slice().to_vec();
+    }
     if bytes.len() > LIMIT {
         return Err(BadMessage::TooLongToSend(bytes.len(), LIMIT).into());
     }

@@ -10,6 +10,7 @@ use crate::volume::VolumeId;
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WrappedKey {
     pub kek_version: u32,
+    #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }
 

@@ -107,6 +107,7 @@ pub enum KeyRequest {
     },
     Consensus {
         kind: u8,
+        #[serde(with = "serde_bytes")]
         body: Vec<u8>,
     },
 
@@ -165,6 +166,7 @@ pub enum KeyResponse {
     Token(String),
     Done,
     Consensus {
+        #[serde(with = "serde_bytes")]
         body: Vec<u8>,
     },
     /// Key servers are numbered like metadata servers, in a group of their own.

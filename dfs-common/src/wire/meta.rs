@@ -127,6 +127,7 @@ pub enum MetaRequest {
     // Between metadata servers: an opaque message of the consensus engine.
     Consensus {
         kind: u8,
+        #[serde(with = "serde_bytes")]
         body: Vec<u8>,
     },
 
@@ -266,6 +267,7 @@ pub enum MetaResponse {
     Administered,
     Damage(Vec<MetaDamage>),
     Consensus {
+        #[serde(with = "serde_bytes")]
         body: Vec<u8>,
     },
     NotLeader {

@@ -4,6 +4,7 @@
 //! nothing. So there are two layers: one for the earlier commands of the batch, and one for the
 //! present command, which is kept or discarded as a whole.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use dfs_common::InodeId;
@@ -22,6 +23,10 @@ pub(crate) type Parents = FxHashMap<InodeId, InodeId>;
 /// A full cache of parents takes 9 MB, and is emptied.
 const PARENTS_MAX: usize = 1 << 18;
 
+/// Bounds of the rows of the base that an overlay remembers.
+const READ_ROWS_MAX: usize = 1_024;
+const READ_ROW_MAX_BYTES: usize = 1 << 10;
+
 /// A command that works through a list pauses when it has taken this many steps. A step is a row
 /// that is written or deleted, a level that a rename or the check of a user climbs, or an allowance
 /// that is added up.
@@ -31,6 +36,9 @@ const STEPS_MAX: usize = 8_192;
 #[derive(Debug)]
 pub struct Overlay<'a, S: Rows + ?Sized> {
     base: &'a S,
+    /// Rows that were found in the base. A change reads its session, its user and the directories
+    /// above it many times, and so does the next one.
+    read: RefCell<FxHashMap<Vec<u8>, Vec<u8>>>,
     kept: Batch,
     current: Batch,
     parents: Parents,
@@ -48,6 +56,7 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
             parents,
             steps: 0,
             base,
+            read: RefCell::default(),
             kept: Batch::default(),
             current: Batch::default(),
         }
@@ -61,6 +70,21 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
     pub fn delete(&mut self, key: Vec<u8>) {
         self.changes(&key);
         self.current.delete(key);
+    }
+
+    fn get_from_base(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        let mut read = self.read.borrow_mut();
+        if let Some(row) = read.get(key) {
+            return Ok(Some(row.clone()));
+        }
+        let found = self.base.get(key)?;
+        if let Some(row) = found
+            .as_ref()
+            .filter(|row| row.len() <= READ_ROW_MAX_BYTES && read.len() < READ_ROWS_MAX)
+        {
+            read.insert(key.to_vec(), row.clone());
+        }
+        Ok(found)
     }
 
     fn changes(&mut self, key: &[u8]) {
@@ -116,7 +140,7 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
         let changed = self.current.range(&from, &to).map(|(key, after)| {
             let before = match self.kept.get(key) {
                 Some(pending) => pending.map(<[u8]>::to_vec),
-                None => self.base.get(key)?,
+                None => self.get_from_base(key)?,
             };
             Ok((key.clone(), before, after.clone()))
         });
@@ -148,7 +172,7 @@ impl<S: Rows + ?Sized> Rows for Overlay<'_, S> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         match self.current.get(key).or_else(|| self.kept.get(key)) {
             Some(pending) => Ok(pending.map(<[u8]>::to_vec)),
-            None => self.base.get(key),
+            None => self.get_from_base(key),
         }
     }
 
