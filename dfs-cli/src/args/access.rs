@@ -20,6 +20,10 @@ pub(crate) enum AclVerb {
         /// engineer (read,write), analyst (read), admin (all) and public (none)
         #[arg(required = true, value_name = "ENTRY")]
         entries: Vec<String>,
+        /// If the directory has a list already, also pass it on to files below that have none or
+        /// the one from above, because they were moved there or a command was interrupted
+        #[arg(long, short = 'R')]
+        recursive: bool,
     },
     /// Remove the access list of a file or directory: the list of the directory above applies
     /// again, also to everything below

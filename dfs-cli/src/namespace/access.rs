@@ -1,5 +1,6 @@
 //! `dfs acl`: access lists of files and directories.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -12,9 +13,15 @@ use serde::Serialize;
 
 use crate::args::{AclVerb, ClusterArgs};
 use crate::failure::{Code, Failure, Outcome};
-use crate::namespace::place::{Place, Use};
+use crate::namespace::place::{Place, Use, is_gone};
 use crate::output;
 use crate::system::runtime::block_on;
+
+/// Stands for the inode whose list governs a file, if there is none.
+const NO_LIST: &str = "none";
+
+/// A file that moves within a tree can escape a walk. Later walks only list what is done already.
+const WALKS: u32 = 3;
 
 #[derive(Debug, Serialize)]
 struct View {
@@ -51,13 +58,23 @@ pub(crate) fn run(verb: &AclVerb) -> Outcome {
             };
             output::print(of.show.output, &view, || print(&view))
         }
-        AclVerb::Set { path, entries } => {
+        AclVerb::Set {
+            path,
+            entries,
+            recursive,
+        } => {
             let list: AccessList = entries
                 .join(" ")
                 .parse()
                 .map_err(|error: dfs_common::Error| Failure::usage(error.detail))?;
             let place = Place::of(path)?;
             change(&place, &list.to_string())?;
+            if *recursive {
+                let above = place.path.parent().filter(|_| place.path != place.mount.mount_point);
+                for before in BTreeSet::from([NO_LIST.to_owned(), above.map_or(Ok(NO_LIST.to_owned()), governor)?]) {
+                    pass_on(&place, &before)?;
+                }
+            }
             output::line(&format!("{}: {list}", place.path.display()));
             warn_of_mode(&place.path, &list);
             Ok(Code::Ok)
@@ -189,7 +206,7 @@ fn governor(path: &Path) -> Outcome<String> {
     let answer = block_on(ask(path, &ClusterArgs { cluster: None }, None))?;
     Ok(answer
         .list
-        .map_or_else(|| "none".to_owned(), |(from, _)| from.to_string()))
+        .map_or_else(|| NO_LIST.to_owned(), |(from, _)| from.to_string()))
 }
 
 /// Sets the attribute, and passes a directory's new list on to everything below that inherited the
@@ -201,13 +218,41 @@ fn change(place: &Place, value: &str) -> Outcome<()> {
         // Its own list has changed, and everything that inherits it has the change already.
         return Ok(());
     }
-    place.walk(|path, _| {
-        let directory = Place {
-            path: path.parent().unwrap_or(path).to_owned(),
-            mount: place.mount.clone(),
-        };
-        set(path, &format!("adopt:{}:{before}", directory.inode()?))
-    })
+    pass_on(place, &before)
+}
+
+/// Gives everything below that the list of `before` governs the list of its directory.
+fn pass_on(place: &Place, before: &str) -> Outcome<()> {
+    let mut done = BTreeSet::new();
+    for _ in 0..WALKS {
+        place.walk(|path, _| {
+            let Some(inode) = present_inode(path)?.filter(|inode| !done.contains(inode)) else {
+                return Ok(());
+            };
+            let directory = Place {
+                path: path.parent().unwrap_or(path).to_owned(),
+                mount: place.mount.clone(),
+            };
+            let adopted = directory
+                .inode()
+                .and_then(|from| set(path, &format!("adopt:{from}:{before}")));
+            if present_inode(path)? == Some(inode) {
+                adopted?;
+                done.insert(inode);
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+/// `None` if somebody has moved or removed it.
+fn present_inode(path: &Path) -> Outcome<Option<u64>> {
+    match std::fs::symlink_metadata(path) {
+        Ok(found) => Ok(Some(found.ino())),
+        Err(error) if is_gone(&error) => Ok(None),
+        Err(error) => Err(Failure::new(format!("{}: {error}", path.display()))),
+    }
 }
 
 fn remove(place: &Place) -> Outcome {

@@ -66,6 +66,12 @@ fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| Failure::new(format!("{}: {error}", path.display()))
 }
 
+/// Whether somebody has moved or removed what a listing has just shown.
+pub(crate) fn is_gone(error: &io::Error) -> bool {
+    use io::ErrorKind::{NotADirectory, NotFound, StaleNetworkFileHandle};
+    matches!(error.kind(), NotFound | NotADirectory | StaleNetworkFileHandle)
+}
+
 fn shown(path: &Path) -> Outcome<Shown> {
     let mut value = vec![0; ATTRIBUTE_MAX_BYTES];
     let length = rustix::fs::lgetxattr(path, MOUNT_ATTRIBUTE, &mut value[..]).map_err(|error| match error {
@@ -204,8 +210,11 @@ impl Place {
         let is_directory = fs::symlink_metadata(&self.path).map_err(failed(&self.path))?.is_dir();
         let mut left: Vec<_> = is_directory.then(|| self.path.clone()).into_iter().collect();
         while let Some(directory) = left.pop() {
-            for entry in fs::read_dir(&directory).map_err(failed(&directory))? {
-                let entry = entry.map_err(failed(&directory))?;
+            let entries = match fs::read_dir(&directory).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
+                Err(error) if is_gone(&error) && directory != self.path => continue,
+                entries => entries.map_err(failed(&directory))?,
+            };
+            for entry in entries {
                 let (path, kind) = (entry.path(), entry.file_type().map_err(failed(&directory))?);
                 if (kind.is_file() || kind.is_dir()) && !foreign.contains(&path) {
                     visit(&path, kind)?;

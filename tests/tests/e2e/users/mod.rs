@@ -128,3 +128,33 @@ fn users_work_with_ordinary_tools_where_they_may() {
     while read_again().is_err() && Instant::now() < until {}
     assert_eq!(read_again().unwrap(), "secret");
 }
+
+#[test]
+fn a_list_reaches_files_that_move_while_it_is_set_or_come_without_one() {
+    let cluster = DevCluster::up();
+    let tree = cluster.mount.join("tree");
+    for directory in ["p", "q"] {
+        fs::create_dir_all(tree.join(directory)).unwrap();
+        for number in 0..30 {
+            fs::write(tree.join(format!("{directory}/{directory}{number}")), "").unwrap();
+        }
+    }
+    let has_list = |path: &str| admin(&cluster, &format!("acl get {}/{path}", tree.display())).contains("everyone=");
+    let set = format!("acl set {} everyone=read", tree.display());
+    std::thread::scope(|scope| {
+        let setting = scope.spawn(|| admin(&cluster, &set));
+        while !has_list(".") && !setting.is_finished() {}
+        for number in 0..10 {
+            for (from, to) in [("p", "q"), ("q", "p")] {
+                let name = format!("{from}{number}");
+                fs::rename(tree.join(from).join(&name), tree.join(to).join(&name)).unwrap();
+            }
+        }
+    });
+    assert!((0..10).all(|number| has_list(&format!("p/q{number}")) && has_list(&format!("q/p{number}"))));
+    fs::write(cluster.mount.join("late"), "").unwrap();
+    fs::rename(cluster.mount.join("late"), tree.join("late")).unwrap();
+    assert!(!has_list("late"));
+    admin(&cluster, &format!("{set} -R"));
+    assert!(has_list("late"));
+}
