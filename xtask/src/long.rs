@@ -16,7 +16,7 @@ struct Long {
 const ALL: &[Long] = &[
     Long {
         name: "variants",
-        takes: "20 min",
+        takes: "25 min",
         what: "end-to-end tests of which the gate runs a smaller one of the same kind",
         run: |_| testing::variants(),
     },
