@@ -390,8 +390,10 @@ impl Held {
                 if let Some(inode) = self.child(*parent, name) {
                     return self.read(&NamespaceRead::GetAttributes { inode });
                 }
-                if self.inodes.get(parent)?.kind != FileKind::Directory {
-                    return Some(Err(ErrorCode::NotDirectory.into()));
+                let held = self.inodes.get(parent)?;
+                if held.kind != FileKind::Directory {
+                    // The group checks a user's permission first.
+                    return held.rights.is_none().then(|| Err(ErrorCode::NotDirectory.into()));
                 }
                 self.lacks(*parent, name).then(|| Err(ErrorCode::NotFound.into()))
             }

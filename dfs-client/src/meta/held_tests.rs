@@ -253,7 +253,7 @@ impl World {
         if let Some(epoch) = self.held.epoch() {
             self.held.clear();
             let session = self.mount;
-            self.submit(CommandKind::Release(dfs_common::Hold { session, epoch }));
+            self.submit(CommandKind::ReleaseReported(dfs_common::Hold { session, epoch }));
         }
     }
 

@@ -8,10 +8,12 @@ use dfs_common::actor::Actor;
 use dfs_common::inode_rules::restricts_with;
 use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NamespaceOp, SetAttributes};
-use dfs_common::{ErrorCode, InodeId, Owner, ValidName, VolumeId};
+use dfs_common::{ErrorCode, InodeId, Owner, Place, ValidName, VolumeId};
 use dfs_namespace::{HeldInodes, predict_permission, predict_rights};
 
 use super::{Held, Outcome};
+
+const STICKY: u32 = 0o1000;
 
 /// Whether an inode may be in the table.
 pub(super) fn is_usable(attributes: &Attributes) -> bool {
@@ -51,13 +53,25 @@ impl Held {
             NamespaceOp::SetAttributes { inode, set, .. } => self.may_set(stated, *inode, set),
             _ => true,
         };
-        if !is_editable || !self.is_in_one_volume(op) {
+        if !is_editable || !self.is_in_one_volume(op) || self.may_be_sticky(stated, op) {
             return None;
         }
         let Some(actor) = &self.actor else { return Some(stated) };
         // A squashed caller has other rights than those in the table.
         let is_squashed = actor.map.is_some() && stated.uid == actor.user.uid;
         (!is_squashed && predict_permission(self, actor, op)).then(|| actor.caller(stated))
+    }
+
+    /// Whether a sticky directory may protect the name from this caller. A kernel has checked that,
+    /// but a program that uses the library has not.
+    fn may_be_sticky(&self, caller: Caller, op: &NamespaceOp) -> bool {
+        let is_own = |inode| self.inodes.get(&inode).is_some_and(|it| it.uid == caller.uid);
+        let is_protected = |(parent, name): Place<'_>| {
+            let is_sticky = self.inodes.get(&parent).is_some_and(|it| it.mode & STICKY != 0);
+            is_sticky && !is_own(parent) && !self.lacks(parent, name) && !self.entry((parent, name)).is_some_and(is_own)
+        };
+        let is_stated = self.actor.as_ref().is_none_or(|actor| actor.map.is_some());
+        is_stated && caller.uid != 0 && op.removes_names() && op.names().any(is_protected)
     }
 
     fn is_in_one_volume(&self, op: &NamespaceOp) -> bool {

@@ -1,5 +1,7 @@
 //! Answers that grant holds, while other changes of the mount are in flight.
 
+use dfs_common::wire::hold::ListGrant;
+
 use super::*;
 
 #[test]
@@ -17,23 +19,24 @@ fn an_answer_older_than_what_happened_since_does_not_count() {
         panic!("{created:?}");
     };
     let ticket = held.sending();
-    held.leave(&op(5, attributes.inode, TOP, 0, 0o700), &[]);
+    let left = held.leave(&op(5, attributes.inode, TOP, 0, 0o700), &[]);
+    held.lost(&left);
     held.answered(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
     );
     assert!(held.attributes(attributes.inode).is_none());
     let ticket = held.sending();
     held.leave(&op(9, TOP, TOP, 0, 0), &[]);
     held.answered(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
     );
     assert!(held.attributes(attributes.inode).is_none());
     let ticket = held.sending();
     held.answered(
         (dfs_common::HoldEpoch(2), ticket),
-        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
     );
     assert!(held.attributes(attributes.inode).is_none(), "another epoch");
     // More is touched than can be remembered.
@@ -43,13 +46,13 @@ fn an_answer_older_than_what_happened_since_does_not_count() {
     }
     held.answered(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
     );
     assert!(held.attributes(attributes.inode).is_none(), "too much happened");
     let ticket = held.sending();
     held.answered(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, dfs_common::wire::hold::ListGrant::NoList)),
+        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
     );
     assert!(held.attributes(attributes.inode).is_some());
 }
@@ -79,7 +82,7 @@ fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
         parent: TOP,
         names: Vec::new(),
         is_complete: true,
-        list: dfs_common::wire::hold::ListGrant::NoList,
+        list: ListGrant::NoList,
         files: Vec::new(),
     };
     let missing = held.missing(&mkdir(directory)).unwrap();
