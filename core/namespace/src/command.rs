@@ -195,6 +195,8 @@ pub enum CommandKind {
         files: Vec<InodeId>,
     },
     AllowInodes(InodeRequest),
+    /// Like `Release`, by the mount itself, which has reported all that it made in the epoch.
+    ReleaseReported(Hold),
 }
 
 /// Somebody has read a file, or has got the means to, for the audit trail.

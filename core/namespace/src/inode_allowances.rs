@@ -2,7 +2,8 @@
 //! so it first gets a share of what the volume and the owner may still have.
 //!
 //! Invariant: usage and allowances together are within each limit, unless it was lowered. An
-//! allowance ends with its epoch of holds, so the leader can recall one that somebody else needs.
+//! allowance ends when the mount releases its epoch of holds, so the leader can recall one that
+//! somebody else needs. It outlives an epoch that was taken: a paused mount reports its files late.
 
 use dfs_common::{Account, Hold, HoldEpoch, Owner, Quota, SessionId, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -40,7 +41,29 @@ impl Allowance {
     }
 }
 
-/// Also those whose epochs have ended.
+/// Whether the session may still report creations under an allowance.
+fn is_open<R: Rows + ?Sized>(rows: &R, hold: Hold, inodes: u64) -> Result<bool, StoreError> {
+    if is_valid(rows, hold)? {
+        return Ok(true);
+    }
+    // An unlimited one would defeat a limit that is set later.
+    if inodes == UNLIMITED || rows.get(&keys::hold(hold.session))?.is_none() {
+        return Ok(false);
+    }
+    let released: Option<HoldEpoch> = store::get(rows, &keys::released(hold.session))?;
+    Ok(released < Some(hold.epoch))
+}
+
+/// Ends the session's allowances up to this epoch.
+pub(crate) fn end<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, hold: Hold) -> Result<(), StoreError> {
+    let key = keys::released(hold.session);
+    if store::get::<HoldEpoch, _>(rows, &key)? < Some(hold.epoch) {
+        rows.put(key, store::encode(&hold.epoch)?);
+    }
+    Ok(())
+}
+
+/// Also those that have ended.
 fn recorded<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Vec<Allowance>, StoreError> {
     let (from, to) = keys::inode_allowances(volume);
     let decode = |(key, value): (Vec<u8>, Vec<u8>)| {
@@ -56,7 +79,7 @@ fn recorded<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Vec<Allowanc
 pub(crate) fn all<R: Rows + ?Sized>(rows: &R, volume: VolumeId) -> Result<Vec<Allowance>, StoreError> {
     let mut valid = Vec::new();
     for allowance in recorded(rows, volume)? {
-        if is_valid(rows, allowance.hold)? {
+        if is_open(rows, allowance.hold, allowance.inodes)? {
             valid.push(allowance);
         }
     }
@@ -71,7 +94,7 @@ pub(crate) fn allow<S: Rows + ?Sized>(
 ) -> Result<u64, StoreError> {
     let (mut others, mut own) = (Vec::new(), 0);
     for allowance in recorded(rows, volume)? {
-        if !is_valid(rows, allowance.hold)? {
+        if !is_open(rows, allowance.hold, allowance.inodes)? {
             rows.delete(keys::inode_allowance(volume, allowance.hold.session, allowance.owner));
         } else if (allowance.hold, allowance.owner) == (hold, owner) {
             own = allowance.inodes;
@@ -107,7 +130,7 @@ pub(crate) fn draw<S: Rows + ?Sized>(
     let Some(AllowanceRow { epoch, inodes }) = store::get(rows, &key)? else {
         return Ok(false);
     };
-    if !is_valid(rows, Hold { session, epoch })? {
+    if !is_open(rows, Hold { session, epoch }, inodes)? {
         return Ok(false);
     }
     match inodes {

@@ -23,7 +23,7 @@ use crate::quotas::{self, Allowances, Holder};
 pub(crate) use crate::quotas::{VolumeRow, of as quota, usage, volume as get};
 use crate::rows::{Body, Counters, InodeRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
-use crate::transaction::need_directory;
+use crate::transaction::{is_valid, need_directory};
 
 /// Beyond what it needs now, a session may get 1/`SHARE` of the remaining free space in advance.
 const SHARE: u64 = 4;
@@ -260,18 +260,26 @@ fn check_inodes<R: Rows + ?Sized>(
     inodes: u64,
     limit: u64,
 ) -> OpResult<()> {
-    let Some(mut left) = limit.checked_sub(inodes) else {
-        let of_account = |account| Refusal::OverQuota(volume, account, limit, "inodes");
-        return Err(account.map_or(Refusal::TooManyInodes(volume, limit), of_account).into());
-    };
+    let (mut promised, mut taken, mut recallable) = (0_u64, 0_u64, None);
     for allowance in inode_allowances::all(rows, volume)?
         .iter()
         .filter(|it| it.counts_for(account))
     {
-        let obstacle = OpError::Obstructed(Obstacle::Allowance(allowance.hold));
-        left = left.checked_sub(allowance.inodes).ok_or(obstacle)?;
+        promised = promised.saturating_add(allowance.inodes);
+        if is_valid(rows, allowance.hold)? {
+            recallable = recallable.or(Some(allowance.hold));
+        } else {
+            taken = taken.saturating_add(allowance.inodes);
+        }
     }
-    Ok(())
+    let Some(left) = limit.checked_sub(inodes).filter(|&left| left >= taken) else {
+        let of_account = |account| Refusal::OverQuota(volume, account, limit, "inodes");
+        return Err(account.map_or(Refusal::TooManyInodes(volume, limit), of_account).into());
+    };
+    match recallable.filter(|_| promised > left) {
+        Some(hold) => Err(OpError::Obstructed(Obstacle::Allowance(hold))),
+        None => Ok(()),
+    }
 }
 
 /// Sets an allowance to `wanted` bytes, or to less if there is not enough room, but not to less

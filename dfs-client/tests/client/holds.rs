@@ -210,3 +210,25 @@ async fn a_new_limit_of_inodes_counts_at_once() {
     );
     mount.client.close().await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn files_of_a_silent_mount_survive_while_another_fills_the_volume() {
+    let (cluster, top, silent) = start(Tenant::User, Some(100)).await;
+    let busy = Mount::of(Tenant::Host, &cluster, 2).await;
+    let (own, filled) = (silent.mkdir(top, "own").await, busy.mkdir(top, "filled").await);
+    silent.touch(own, "first").await.unwrap();
+    silent.link.0.0.cut(Cable::Both, 8_000);
+    for number in 0..10 {
+        silent.touch(own, number).await.unwrap();
+    }
+    let mut made = 14;
+    for _ in 0..2 {
+        while busy.touch(filled, made).await.is_ok() {
+            made += 1;
+        }
+        sleep(Duration::from_secs(15)).await;
+    }
+    assert_eq!(busy.client.read_names(own, 0, 100).await.unwrap().0.len(), 11);
+    assert_eq!(made, 100);
+    silent.client.close().await.unwrap();
+}

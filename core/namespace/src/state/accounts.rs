@@ -85,6 +85,10 @@ impl<S: Store> Applier<'_, S> {
     fn end_session(&mut self, session: SessionId, ask: Ask) -> Result<(), StoreError> {
         self.rows.delete(keys::session(session));
         self.rows.delete(keys::hold(session));
+        // An idle deletion would count as a step, and move the pauses in logs of earlier formats.
+        if self.rows.get(&keys::released(session))?.is_some() {
+            self.rows.delete(keys::released(session));
+        }
         ops::end_locks(&mut self.rows, session)?;
         let (from, to) = keys::answers(session);
         // At most MAX_CHANGES_IN_FLIGHT, a limit that `change` enforces.

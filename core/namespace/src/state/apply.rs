@@ -163,6 +163,7 @@ impl<S: Store> Applier<'_, S> {
                 self.hold_outside_volumes(*hold, *directory, files)
             }
             CommandKind::Hold { hold, directory, files } => self.hold_existing(*hold, *directory, files),
+            CommandKind::ReleaseReported(hold) => self.release_reported(*hold).map(Outcome::Released),
             CommandKind::AllowInodes(request) => self.allow_inodes(request),
             CommandKind::FoundLength(found) => self.found_length(found, time),
             CommandKind::EmptyTrash(entries) => self.empty_trash(entries, ask),

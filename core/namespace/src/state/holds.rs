@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use dfs_common::actor::Actor;
 use dfs_common::wire::hold::{InodeRequest, ListGrant};
-use dfs_common::{Capability, ErrorCode, Hold, InodeId, Permissions, SessionId, VolumeId};
+use dfs_common::{Capability, ErrorCode, Hold, HoldEpoch, InodeId, Permissions, SessionId, VolumeId};
 
 use super::applier::Applier;
 use super::machine::State;
@@ -67,6 +67,14 @@ impl<S: Store> Applier<'_, S> {
         let checker = Checker::new(&self.rows, self.hasher, hold.session, &actor);
         held.iter_mut().try_for_each(|attributes| checker.show(attributes))?;
         Ok(Outcome::Held(held))
+    }
+
+    pub(super) fn release_reported(&mut self, hold: Hold) -> Result<HoldEpoch, StoreError> {
+        let present = self.release(hold)?;
+        if hold.epoch < present {
+            inode_allowances::end(&mut self.rows, hold)?;
+        }
+        Ok(present)
     }
 
     pub(super) fn allow_inodes(&mut self, request: &InodeRequest) -> Result<Outcome, StoreError> {

@@ -36,6 +36,7 @@
 //! | `t` until(8) inode(8) | something in the trash: where it was; removed for good at that time |
 //! | `s` session(8) | a session |
 //! | `c` inode(8) conflict(8) | a conflict between versions of the file |
+//! | `H` session(8) | the last epoch of holds that the session has released itself |
 //! | `h` session(8) | the epoch of the session's holds, and its reserved inode numbers |
 //! | `l` inode(8) | the locks of a file, or the session that decides about them |
 //! | `k` session(8) | number of files whose locks the session has, or decides about |
@@ -323,6 +324,10 @@ pub fn session(session: SessionId) -> Vec<u8> {
 
 pub fn hold(session: SessionId) -> Vec<u8> {
     key(b'h', session.0)
+}
+
+pub fn released(session: SessionId) -> Vec<u8> {
+    key(b'H', session.0)
 }
 
 pub fn locks(inode: InodeId) -> Vec<u8> {

@@ -1,7 +1,7 @@
 //! A cluster that clients reach through the real network crate: the real metadata service in
-//! memory, and three storage nodes that share one copy of the chunks. The nodes keep the promises on
-//! which a client relies (epochs, conditions, exactly-once, no write below quorum), and can be made
-//! to misbehave.
+//! memory, and three storage nodes that share one copy of the chunks. The nodes keep the promises
+//! on which a client relies (epochs, conditions, exactly-once, no write below quorum), and can be
+//! made to misbehave.
 
 #![allow(
     dead_code,

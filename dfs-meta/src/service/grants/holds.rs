@@ -49,7 +49,7 @@ pub(crate) async fn reserve(
 }
 
 pub(crate) async fn release(shared: &Shared, hold: Hold, time: Duration) -> Result<MetaResponse> {
-    match shared.propose(CommandKind::Release(hold), time).await? {
+    match shared.propose(CommandKind::ReleaseReported(hold), time).await? {
         Outcome::Released(epoch) => {
             shared.note_returned(hold.session, &[]);
             Ok(MetaResponse::Released(epoch))

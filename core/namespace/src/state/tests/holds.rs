@@ -348,11 +348,9 @@ fn commands_of_format_18_grant_no_holds_in_volumes() {
     let (session, epoch) = (bench.session, bench.reserve(InodeId(0)).epoch);
     let hold = Hold { session, epoch };
     let mut is_held = |text, command: fn(ChangeRequest) -> CommandKind| {
-        let hold = Some(epoch);
-        let request = ChangeRequest {
-            hold,
-            ..bench.request(create_op(directory, text))
-        };
+        let mut request = bench.request(create_op(directory, text));
+        request.hold = Some(epoch);
+        request.op.new_key().unwrap().1.volume = dfs_common::VolumeId::FIRST;
         match bench.submit(command(request)) {
             Outcome::Change(Ok(NamespaceChange::Entry { held, .. })) => held,
             other => panic!("{other:?}"),
