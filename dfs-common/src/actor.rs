@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::access::PrincipalName;
 use crate::access::{Permissions, User};
 use crate::id::InodeId;
-use crate::id_map::HostMap;
+use crate::id_map::{HostMap, MappedHost};
 use crate::token::Token;
 use crate::wire::namespace::Caller;
 
@@ -94,6 +94,18 @@ impl From<Token> for Scope {
         Self {
             directory: token.inode,
             permissions: token.permissions,
+        }
+    }
+}
+
+impl Caller {
+    /// Who a caller on a mapped host is in the cluster. Outside the map it is the host itself.
+    #[must_use]
+    pub fn on(self, host: &MappedHost) -> Self {
+        let uid = host.map.uids.to_cluster(self.uid);
+        Self {
+            uid: uid.unwrap_or(host.uid),
+            gid: uid.and(host.map.gids.to_cluster(self.gid)).unwrap_or(host.gid),
         }
     }
 }

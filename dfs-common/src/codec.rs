@@ -6,6 +6,9 @@ use bincode::error::{DecodeError, EncodeError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+/// For `#[serde(with)]` on a `Vec<u8>`: the same bytes, copied at once instead of one by one.
+pub(crate) use serde_bytes as in_bulk;
+
 use crate::error::{ErrorCode, Reason, Result};
 use crate::units::MAX_HEADER_SIZE_BYTES;
 

@@ -32,7 +32,7 @@ struct Given {
     until_ms: u64,
     /// How many renames this mount had made before.
     renames: u64,
-    /// The name is wrong only if both have changed since, as they do when it is removed or replaced.
+    /// The name is wrong only if both have changed since, as when it is removed or replaced.
     has_inode_changed: bool,
     has_parent_changed: bool,
 }

@@ -318,7 +318,7 @@ impl AsyncRead for File {
 }
 
 impl AsyncWrite for File {
-    /// Takes the bytes at once, so that a caller may give up waiting. The next call reports a failure.
+    /// Takes the bytes at once, so a caller may give up waiting. The next call reports a failure.
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         self.check_writable()?;
         ready!(self.poll_done(context))?;

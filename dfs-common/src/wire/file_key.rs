@@ -10,7 +10,7 @@ use crate::volume::VolumeId;
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WrappedKey {
     pub kek_version: u32,
-    #[serde(with = "serde_bytes")]
+    #[serde(with = "crate::codec::in_bulk")]
     pub bytes: Vec<u8>,
 }
 

@@ -107,7 +107,7 @@ pub enum KeyRequest {
     },
     Consensus {
         kind: u8,
-        #[serde(with = "serde_bytes")]
+        #[serde(with = "crate::codec::in_bulk")]
         body: Vec<u8>,
     },
 
@@ -166,7 +166,7 @@ pub enum KeyResponse {
     Token(String),
     Done,
     Consensus {
-        #[serde(with = "serde_bytes")]
+        #[serde(with = "crate::codec::in_bulk")]
         body: Vec<u8>,
     },
     /// Key servers are numbered like metadata servers, in a group of their own.

@@ -127,7 +127,7 @@ pub enum MetaRequest {
     // Between metadata servers: an opaque message of the consensus engine.
     Consensus {
         kind: u8,
-        #[serde(with = "serde_bytes")]
+        #[serde(with = "crate::codec::in_bulk")]
         body: Vec<u8>,
     },
 
@@ -267,7 +267,7 @@ pub enum MetaResponse {
     Administered,
     Damage(Vec<MetaDamage>),
     Consensus {
-        #[serde(with = "serde_bytes")]
+        #[serde(with = "crate::codec::in_bulk")]
         body: Vec<u8>,
     },
     NotLeader {

@@ -79,18 +79,6 @@ pub struct Caller {
     pub gid: u32,
 }
 
-impl Caller {
-    /// Who a caller on a mapped host is in the cluster. Outside the map it is the host itself.
-    #[must_use]
-    pub fn on(self, host: &crate::MappedHost) -> Self {
-        let uid = host.map.uids.to_cluster(self.uid);
-        Self {
-            uid: uid.unwrap_or(host.uid),
-            gid: uid.and(host.map.gids.to_cluster(self.gid)).unwrap_or(host.gid),
-        }
-    }
-}
-
 /// The mode that a program asks for when it creates an inode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewMode {

@@ -41,12 +41,16 @@ impl Moment {
     }
 }
 
+/// A clock that a test may pause and advance.
+pub(super) trait Stopwatch: std::fmt::Debug + Send + Sync {
+    fn elapsed(&self) -> std::time::Duration;
+}
+
 /// When the clock for leases began.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 enum Start {
     System(BootInstant),
-    /// On the runtime's clock, which a test may pause and advance.
-    Runtime(tokio::time::Instant),
+    Simulated(Box<dyn Stopwatch>),
 }
 
 /// Reads the clocks for the whole server.
@@ -68,17 +72,17 @@ impl Clock {
         }
     }
 
-    pub(super) fn of_runtime() -> Self {
+    pub(super) fn simulated(start: impl Stopwatch + 'static) -> Self {
         Self {
-            start: Start::Runtime(tokio::time::Instant::now()),
+            start: Start::Simulated(Box::new(start)),
             ..Self::new(Arc::default())
         }
     }
 
     pub(super) fn now(&self) -> Moment {
-        let elapsed = match self.start {
+        let elapsed = match &self.start {
             Start::System(start) => start.elapsed(),
-            Start::Runtime(start) => start.elapsed(),
+            Start::Simulated(start) => start.elapsed(),
         };
         Moment::from_ms(elapsed.as_millis() as u64)
     }

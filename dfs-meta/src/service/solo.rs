@@ -175,7 +175,7 @@ impl SoloService {
     }
 
     pub(super) fn with(setup: Setup) -> Result<Self> {
-        let clock = Arc::new(Clock::of_runtime());
+        let clock = Arc::new(Clock::simulated(tokio::time::Instant::now()));
         let state = Arc::new(Applied::open(
             Arc::new(MemoryStore::default()),
             PlainHash,
@@ -250,5 +250,11 @@ impl SoloService {
     /// Begins the next term.
     pub fn elect(&self) {
         self.engine.leadership.send_modify(|now| *now = leading(now.term + 1));
+    }
+}
+
+impl super::clock::Stopwatch for tokio::time::Instant {
+    fn elapsed(&self) -> std::time::Duration {
+        Self::elapsed(self)
     }
 }

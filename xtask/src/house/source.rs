@@ -109,7 +109,7 @@ pub(super) fn begins_path(line: &str, name: &str) -> bool {
     line.match_indices(name).any(|(at, _)| {
         let is_inside = line[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':');
         !is_inside
-            && ["::", " as _;"]
+            && ["::", " as "]
                 .iter()
                 .any(|next| line[at + name.len()..].starts_with(next))
     })

@@ -101,7 +101,7 @@ impl Holds {
 }
 
 impl LeaseTable {
-    /// `None`: the session has had a later epoch. The replicated state must have confirmed this one.
+    /// `None`: the session has a later epoch. The replicated state must have confirmed this one.
     fn epoch_mut(&mut self, hold: Hold) -> Option<&mut Holds> {
         let holds = self.holds.entry(hold.session).or_default();
         if holds.epoch < Some(hold.epoch) {
