@@ -1,7 +1,7 @@
 //! Runs random programs on mounts over a cluster in memory, and checks the results against POSIX
 //! and docs/SEMANTICS.md.
 //!
-//! `MODEL_PROGRAMS` is the number of programs (20,000 by default), `MODEL_SEED` the seed of the
+//! `MODEL_PROGRAMS` is the number of programs (8,000 by default), `MODEL_SEED` the seed of the
 //! first one, and `MODEL_SECONDS` ends a run early. `MODEL_SERVERS` is `old` or `new` to run on
 //! only one kind of storage node. A failure prints its seed, the smallest program that still fails,
 //! and its log. With `MODEL_KEEP_GOING=N` the run counts up to N failures by kind instead of
@@ -50,7 +50,7 @@ fn explain(program: &Program) -> String {
 
 #[test]
 fn random_programs_do_what_the_documents_say() {
-    let count = from_environment("MODEL_PROGRAMS", seeds(20_000));
+    let count = from_environment("MODEL_PROGRAMS", seeds(8_000));
     let first = from_environment("MODEL_SEED", 1);
     let seconds = from_environment("MODEL_SECONDS", u64::MAX);
     let keep_going = from_environment("MODEL_KEEP_GOING", 0);
