@@ -7,6 +7,7 @@
 //! steps, and so do requests for write leases (see `write`).
 
 mod callbacks;
+mod epoch;
 mod holder;
 mod holds;
 mod leased;
@@ -29,9 +30,9 @@ use crate::grant::KEPT;
 use crate::recent::{Mark, RecentChanges};
 use crate::sharing::Sharing;
 
+use epoch::Holds;
+pub use epoch::{HoldWait, Restriction, Trust};
 use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
-use holds::Holds;
-pub use holds::{HoldWait, Restriction, Trust};
 use leased::{Lease, Leased, Recalled, Writer};
 
 /// Maximum number of inodes in the table, at some 110 bytes each. When it is full, the session with

@@ -39,7 +39,6 @@ use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
 
 use last_changes::LastChanges;
-pub(super) use recalls::End;
 
 /// Changes that may wait to be reported. Callers with further changes wait for room.
 const MAX_QUEUED: usize = 512;
@@ -56,6 +55,18 @@ pub(super) const REPORT_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Cookies below it stand for `.`, `..` and the start of a listing.
 const FIRST_COOKIE: u64 = 3;
+
+/// Why an epoch must end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    /// The leader has recalled or taken it, or the user has lost permissions on which it depends.
+    Recalled,
+    /// Too much is held, the mount has a new session, or its holds are of no use any more.
+    Renewed,
+    /// The leader did not answer in time, or a change had another outcome than this mount had
+    /// shown.
+    Trouble,
+}
 
 /// What this mount knows because of its holds.
 #[allow(

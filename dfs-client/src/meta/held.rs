@@ -176,6 +176,12 @@ pub(crate) struct Held {
     allowances: BTreeMap<(VolumeId, Owner), u64>,
 }
 
+/// Whether an inode may be in the table.
+fn is_usable(attributes: &Attributes) -> bool {
+    let may_use = attributes.rights.is_none_or(|may| may.read && may.write && may.execute);
+    may_use || attributes.kind != FileKind::Directory
+}
+
 impl Held {
     pub(crate) fn begin(&mut self, reservation: Reservation) {
         if self.epoch.is_some_and(|epoch| epoch != reservation.epoch) {
@@ -262,7 +268,7 @@ impl Held {
     ) {
         if let Some(((parent, name), attributes, list)) = created
             && self.epoch == Some(epoch)
-            && permissions::is_usable(attributes)
+            && is_usable(attributes)
             && self.is_untouched(ticket, &Scope::Inode(attributes.inode))
             && !self.overlaps.is_touched(ticket, &Scope::Name(parent, name.clone()))
         {

@@ -5,12 +5,13 @@
 //! So no mount relies on a hold that it has lost, even if it is cut off. A lock delegation is never
 //! taken from a live session, because processes rely on their locks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{HoldRecall, LEASE_OVER_MS};
 use dfs_common::{Hold, HoldEpoch, InodeId, SessionId};
 
+use super::epoch::{Awaited, HoldWait, Holds, Progress, Restriction, Trust};
 use super::holder::RecallKind;
 use super::leased::{Lease, Leased};
 use super::{Access, LeaseTable};
@@ -26,79 +27,6 @@ const ABANDONED_MS: u64 = 1_500;
 
 /// A user's holds end when they depend on more directories.
 const DEPENDENCIES_MAX: usize = 1 << 16;
-
-/// Whether the group checks the permissions of a session.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Trust {
-    #[default]
-    Host,
-    User,
-}
-
-/// What an access has to do about a hold that is in its way.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HoldWait {
-    /// It asks again after this time, or when something was returned.
-    Wait { longest_ms: u64 },
-    /// The mount no longer relies on the epoch, so the leader may end it.
-    Take,
-}
-
-/// A change that may take permissions from users.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Restriction {
-    /// Of principals or roles.
-    Everywhere,
-    /// Of the mode, the access list or the place of these inodes.
-    Of(Vec<InodeId>),
-}
-
-impl Restriction {
-    fn concerns(&self, dependencies: &BTreeSet<InodeId>) -> bool {
-        match self {
-            Self::Everywhere => true,
-            Self::Of(inodes) => inodes.iter().any(|inode| dependencies.contains(inode)),
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Awaited {
-    since_ms: u64,
-    sent_ms: Option<u64>,
-}
-
-/// How far a mount has followed the recall of all its holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Progress {
-    Untold,
-    Told,
-    Stopped,
-}
-
-/// One epoch of one session.
-#[derive(Debug, Default)]
-pub(super) struct Holds {
-    epoch: Option<HoldEpoch>,
-    /// `None`: the epoch began under an earlier leader, so its dependencies are unknown.
-    begun: Option<Trust>,
-    renewed_ms: Option<u64>,
-    /// The epoch that its last request for recalls has named.
-    asked: Option<HoldEpoch>,
-    /// Since when it is not renewed any more.
-    recalled: Option<(u64, Progress)>,
-    awaited: BTreeMap<InodeId, Awaited>,
-    /// For a user: the directories above its holds, and those whose access lists govern them.
-    dependencies: BTreeSet<InodeId>,
-    /// The user has been allowed to change names in a directory.
-    is_writer: bool,
-}
-
-impl Holds {
-    fn recall(&mut self, now_ms: u64) -> u64 {
-        self.recalled.get_or_insert((now_ms, Progress::Untold)).0
-    }
-}
 
 impl LeaseTable {
     /// `None`: the session has a later epoch. The replicated state must have confirmed this one.

@@ -5,22 +5,10 @@ use std::collections::BTreeSet;
 use dfs_common::wire::lease::HoldRecall;
 use dfs_common::{HoldEpoch, InodeId};
 
-use super::{Ahead, Leaving};
+use super::{Ahead, End, Leaving};
 
 /// After so many recalls without a change in between, one release of everything is cheaper.
 const IDLE_RECALLS_MAX: u32 = 32;
-
-/// Why an epoch must end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::meta) enum End {
-    /// The leader has recalled or taken it, or the user has lost permissions on which it depends.
-    Recalled,
-    /// Too much is held, the mount has a new session, or its holds are of no use any more.
-    Renewed,
-    /// The leader did not answer in time, or a change had another outcome than this mount had
-    /// shown.
-    Trouble,
-}
 
 impl Ahead {
     /// The epoch that the next request for recalls should renew.

@@ -10,8 +10,7 @@ use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
 
 use super::overlaps::Scope;
-use super::permissions::is_usable;
-use super::{Departed, Held};
+use super::{Departed, Held, is_usable};
 
 impl Held {
     pub(super) fn send_away(&mut self, op: &NamespaceOp) -> Departed {

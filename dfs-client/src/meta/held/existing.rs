@@ -12,8 +12,7 @@ use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result, ValidName};
 
 use super::directory::{Existing, Known, Missing, OTHERS_MIN, Request, Target};
 use super::overlaps::Scope;
-use super::permissions::is_usable;
-use super::{Held, Place, Ticket};
+use super::{Held, Place, Ticket, is_usable};
 
 impl Held {
     pub(crate) fn missing(&self, op: &NamespaceOp) -> Option<Missing> {

@@ -7,19 +7,13 @@
 use dfs_common::actor::Actor;
 use dfs_common::inode_rules::restricts_with;
 use dfs_common::wire::hold::ListGrant;
-use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NamespaceOp, SetAttributes};
+use dfs_common::wire::namespace::{Attributes, Caller, NamespaceOp, SetAttributes};
 use dfs_common::{ErrorCode, InodeId, Owner, Place, ValidName, VolumeId};
 use dfs_namespace::{HeldInodes, predict_permission, predict_rights};
 
-use super::{Held, Outcome};
+use super::{Held, Outcome, is_usable};
 
 const STICKY: u32 = 0o1000;
-
-/// Whether an inode may be in the table.
-pub(super) fn is_usable(attributes: &Attributes) -> bool {
-    let may_use = attributes.rights.is_none_or(|may| may.read && may.write && may.execute);
-    may_use || attributes.kind != FileKind::Directory
-}
 
 impl HeldInodes for Held {
     fn inode(&self, inode: InodeId) -> Option<(&Attributes, ListGrant)> {

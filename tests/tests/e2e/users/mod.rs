@@ -140,9 +140,10 @@ fn a_list_reaches_files_that_move_while_it_is_set_or_come_without_one() {
         }
     }
     let has_list = |path: &str| admin(&cluster, &format!("acl get {}/{path}", tree.display())).contains("everyone=");
-    let set = format!("acl set {} everyone=read", tree.display());
+    let set =
+        |more: &[&str]| drop(dfs([&["acl", "set", text(&tree), "everyone=read"], more].concat()).expect_ok("acl set"));
     std::thread::scope(|scope| {
-        let setting = scope.spawn(|| admin(&cluster, &set));
+        let setting = scope.spawn(|| set(&[]));
         while !has_list(".") && !setting.is_finished() {}
         for number in 0..10 {
             for (from, to) in [("p", "q"), ("q", "p")] {
@@ -155,6 +156,6 @@ fn a_list_reaches_files_that_move_while_it_is_set_or_come_without_one() {
     fs::write(cluster.mount.join("late"), "").unwrap();
     fs::rename(cluster.mount.join("late"), tree.join("late")).unwrap();
     assert!(!has_list("late"));
-    admin(&cluster, &format!("{set} -R"));
+    set(&["-R"]);
     assert!(has_list("late"));
 }
