@@ -38,7 +38,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::conflicts::{self, Paths};
-use crate::meta::{Leader, LeaderSearch};
+use crate::leader::{Leader, LeaderSearch};
 use crate::network::{ClientNetwork, bind};
 use reason::Reason;
 pub use retirement::Retirement;

@@ -5,12 +5,12 @@
 //! merely stops waiting for it.
 
 mod attributes;
-mod connect;
 mod io;
+mod kernel;
+mod listing;
 mod locks;
 mod names;
 mod opening;
-mod pages;
 mod readings;
 mod reopening;
 mod syncs;
@@ -25,12 +25,13 @@ use dfs_common::{ClusterId, InodeId, Result};
 use dfs_tasks::{Started, trace};
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 
-use crate::data::reason::Reason;
+use crate::kernel::Kernel;
+use crate::leader::{Leader, mismatch};
 use crate::meta::refusals::ReportedUpTo;
-use crate::meta::{Leader, mismatch};
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
 use crate::network::ClientNetwork;
 
 /// One mount. Clones share it; the background tasks end with the last clone.
@@ -46,15 +47,22 @@ pub struct OpenDirectory {
     reported: Mutex<ReportedUpTo>,
 }
 
-struct Shared {
-    mount: Arc<Mount>,
-    leader: Arc<Leader>,
-    network: ClientNetwork,
-    syncs_names: bool,
+pub(crate) struct Shared {
+    pub(crate) mount: Arc<Mount>,
+    pub(crate) kernel: Arc<Kernel>,
+    pub(crate) leader: Arc<Leader>,
+    pub(crate) network: ClientNetwork,
+    pub(crate) syncs_names: bool,
     /// For [`dfs_common::policy::MOUNT_ATTRIBUTE`].
-    identity: (ClusterId, Option<String>),
-    stop: DropGuard,
-    stopped: CancellationToken,
+    pub(crate) identity: (ClusterId, Option<String>),
+    /// Ends the background tasks.
+    pub(crate) stop: CancellationToken,
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.stop.cancel();
+    }
 }
 
 /// A client for background tasks, which must not keep it alive between their calls.
@@ -86,6 +94,16 @@ async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Sen
 }
 
 impl Client {
+    pub(crate) fn new(shared: Shared) -> Self {
+        Self {
+            shared: Arc::new(shared),
+        }
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakClient {
+        WeakClient(Arc::downgrade(&self.shared))
+    }
+
     /// Where this mount begins: [`InodeId::ROOT`], or the directory of its token.
     #[must_use]
     pub fn root(&self) -> InodeId {
@@ -149,19 +167,12 @@ impl Client {
             outcome = outcome.and(mount.flush(&file, deadline).await);
         }
         outcome = outcome.and(mount.session.wait_accepted(deadline).await);
-        self.shared.stopped.cancel();
+        self.shared.stop.cancel();
         mount
             .session
             .end(deadline.min(Instant::now() + Duration::from_secs(2)))
             .await;
         self.shared.network.close().await;
         outcome
-    }
-}
-
-impl Shared {
-    #[allow(dead_code, reason = "held for its drop: the tasks end with the last clone")]
-    fn guard(&self) -> &DropGuard {
-        &self.stop
     }
 }

@@ -10,9 +10,9 @@ use dfs_common::{ErrorCode, InodeId, Result};
 use tokio::time::Instant;
 
 use crate::client::Client;
-use crate::data::reason::Reason;
-use crate::meta::unexpected;
+use crate::leader::unexpected;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
 
 /// Any of these makes a file a program.
 const EXECUTE_BITS: u32 = 0o111;

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
-use crate::meta::leader::Leader;
+use crate::leader::Leader;
 
 /// Ciphers in the cache. Each takes about a kilobyte, so all take a few megabytes.
 const KEPT: NonZeroUsize = NonZeroUsize::new(4096).unwrap();

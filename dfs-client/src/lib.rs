@@ -39,11 +39,6 @@
 //!   requires.
 //! - Two clients that write different bytes of one block both succeed. Appends to one file never
 //!   overlap: clients that append at the same time take turns.
-//!
-//! The modules: `meta` (leader and session), `routing` and `chunks` (which nodes store what, and
-//! requests to chains), `data` (reader, writer and truncate, around `dfs-file`), `mount` (what
-//! all files share), `locks` (of files), `executing` (programs that run from files), `client` and
-//! `listing` (the calls), `conflicts` (two versions of one file), `admin` and `verify` (for tools).
 #![cfg_attr(
     test,
     allow(
@@ -61,13 +56,15 @@ mod clock;
 #[doc(hidden)]
 pub mod config_file;
 pub mod conflicts;
+mod connect;
 mod data;
 mod earlier;
 mod executing;
 pub mod fs;
 mod kernel;
 mod keys;
-mod listing;
+mod leader;
+mod lock_table;
 mod locks;
 pub mod members;
 mod meta;
@@ -84,10 +81,9 @@ pub use client::{Client, OpenDirectory};
 pub use data::allocate::Allocation;
 pub use data::holes::Seek;
 pub use dfs_file::retry;
-pub use kernel::{KernelCache, Refresh};
+pub use kernel::{KernelCache, Refresh, Showing};
 pub use keys::Keys;
-pub use locks::LockWait;
-pub use meta::Showing;
+pub use lock_table::waiting::LockWait;
 #[doc(hidden)]
 pub use network::{Reply, Transport};
 pub use options::{ClientOptions, IfExists, OpenMode, SyncScope};

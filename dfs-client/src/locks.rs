@@ -8,12 +8,7 @@
 //! Invariant: this mount grants a lock only if the decision about the file is delegated to it, or
 //! if the group has granted the lock. Both end with the session, and so do its handles.
 
-pub(crate) mod known;
-pub(crate) mod lockers;
-pub(crate) mod reason;
 mod returning;
-mod waiting;
-mod waits;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,13 +22,13 @@ use dfs_common::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::data::state::FileState;
-use crate::meta::{LOCKS_RECALLED, unexpected};
+use crate::leader::unexpected;
+use crate::lock_table::known::{Claiming, Decider, FileLocks};
+use crate::lock_table::reason::Reason;
+use crate::lock_table::waiting::{ASK_FIRST, LockWait, Waiting};
+use crate::meta::LOCKS_RECALLED;
 use crate::mount::Mount;
-use known::{Claiming, Decider, FileLocks};
-use reason::Reason;
-pub use waiting::LockWait;
-use waiting::{ASK_FIRST, Waiting};
+use crate::mount::state::FileState;
 
 /// The pause after the leader did not answer a request about locks, or while locks are being
 /// returned.
@@ -183,7 +178,9 @@ impl Mount {
                 known.earlier.add(&wanted);
             }
         }
-        self.catch_up(file).await;
+        if let Some(pages) = self.pages.get() {
+            pages.catch_up(self, file).await;
+        }
         Ok(())
     }
 
@@ -375,8 +372,11 @@ impl Mount {
         };
         // Not only the owner of an exclusive lock may have mapped the file, but also its children.
         let locked = holders.any_exclusive.then_some(inode);
-        self.publish_stores(locked, holders.processes.into_iter().collect())
-            .await;
+        if let Some(pages) = self.pages.get() {
+            pages
+                .publish_stores(self, locked, holders.processes.into_iter().collect())
+                .await;
+        }
         let Some(file) = self.open_file(inode) else { return };
         if let Err(error) = self.flush(&file, self.deadline()).await {
             // The next fsync or close returns the error to the writer.

@@ -1,11 +1,17 @@
 //! What all files of one mount share: session, chains, keys, budgets, and the table of open files.
 
-use std::collections::BTreeMap;
+pub(crate) mod allowances;
+pub(crate) mod read_ahead;
+pub(crate) mod reason;
+pub(crate) mod state;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use dfs_common::wire::callback::FileUse;
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ChainId, FileHandleId, InodeId, Level, Result, SessionId};
 use dfs_crypto::nonce::NonceSource;
@@ -16,22 +22,23 @@ use dfs_file::kernel_pages::KernelPages;
 use dfs_file::opens::ClosedFile;
 use dfs_file::state::FileCore;
 use dfs_file::unsynced::{Durable, UnsyncedWrites};
+use dfs_net::BoxFuture;
 use lru::LruCache;
 use parking_lot::Mutex;
 use tokio::sync::{RwLock, Semaphore, watch};
 use tokio::time::Instant;
 
 use crate::chunks::Chunks;
-use crate::data::allowances::Allowances;
-use crate::data::read_ahead::Ahead;
-use crate::data::reason::Reason;
-use crate::data::state::FileState;
-use crate::locks::known::Locks;
-use crate::locks::lockers::Lockers;
+use crate::lock_table::known::Locks;
+use crate::lock_table::lockers::Lockers;
 use crate::meta::Session;
 use crate::meta::refusals::ReportedUpTo;
 use crate::options::OpenMode;
 use crate::programs::Programs;
+use allowances::Allowances;
+use read_ahead::Ahead;
+use reason::Reason;
+use state::FileState;
 
 /// Files remembered after their last close: what the kernel may keep, and which chains need a sync.
 const REMEMBERED: NonZeroUsize = NonZeroUsize::new(65_536).unwrap();
@@ -53,6 +60,34 @@ pub(crate) struct Bounds {
     pub(crate) write_level: Option<Level>,
 }
 
+/// A cache above the mount, which serves the pages and lengths of open files without asking.
+pub(crate) trait PageCache: Send + Sync {
+    /// Writes back and drops the pages of a file, and takes the length if one is given. Returns
+    /// whether a program depends on them.
+    fn refresh<'a>(&'a self, mount: &'a Mount, inode: InodeId, length_bytes: Option<u64>) -> BoxFuture<'a, FileUse>;
+
+    /// Writes back what programs have stored to their mappings of the file.
+    fn collect_stores<'a>(&'a self, file: &'a Arc<FileState>, deadline: Instant) -> BoxFuture<'a, ()>;
+
+    /// Makes the stores to mappings visible to other mounts, before a lock is handed over: those to
+    /// `file`, and to every file that one of these processes has mapped or has just unmapped.
+    fn publish_stores<'a>(
+        &'a self,
+        mount: &'a Mount,
+        file: Option<InodeId>,
+        processes: BTreeSet<u32>,
+    ) -> BoxFuture<'a, ()>;
+
+    /// A lock was taken, and its owner must not see older pages.
+    fn catch_up<'a>(&'a self, mount: &'a Mount, file: &'a Arc<FileState>) -> BoxFuture<'a, ()>;
+
+    /// The mount has lost leases, so it may have missed callbacks. Does not wait.
+    fn leases_ended(self: Arc<Self>, mount: Arc<Mount>);
+
+    /// Waits until the mount has heard of every close of this file that has returned.
+    fn closes_arrived(&self, inode: InodeId) -> BoxFuture<'_, ()>;
+}
+
 pub(crate) struct Mount {
     pub(crate) session: Arc<Session>,
     pub(crate) chunks: Chunks,
@@ -68,6 +103,7 @@ pub(crate) struct Mount {
     pub(crate) locks: Locks,
     pub(crate) allowances: Allowances,
     pub(crate) programs: Mutex<Programs>,
+    pub(crate) pages: OnceLock<Arc<dyn PageCache>>,
     pub(crate) kernel_pages: KernelPages,
     /// How often this mount has lost its leases or its holds.
     pub(crate) lapses: AtomicU64,
@@ -206,6 +242,7 @@ impl Mount {
             locks: Locks::default(),
             allowances: Allowances::default(),
             programs: Mutex::default(),
+            pages: OnceLock::new(),
             kernel_pages: KernelPages::default(),
             lapses: AtomicU64::new(0),
             numbers: AtomicU64::new(0),

@@ -9,8 +9,8 @@ use dfs_common::wire::meta::MetaRequest;
 use dfs_common::wire::namespace::Attributes;
 use tokio::time::Instant;
 
-use crate::data::reason::Reason;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
 use crate::options::OpenMode;
 
 /// A program gets its error after this time even if the leader does not answer.

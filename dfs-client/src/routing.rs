@@ -20,7 +20,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::meta::leader::Leader;
+use crate::leader::Leader;
 
 /// How long the task tries to get one request answered: twice as long as it may wait at the leader.
 const DEADLINE: Duration = Duration::from_secs(10);

@@ -147,9 +147,8 @@ const PURE: &[&str] = &[
     "dfs-client/src/conflicts/other.rs",
     "dfs-client/src/meta/opens.rs",
     "dfs-client/src/meta/refusals.rs",
-    "dfs-client/src/meta/search.rs",
+    "dfs-client/src/leader/search.rs",
     "dfs-client/src/meta/sequence.rs",
-    "dfs-client/src/meta/statahead.rs",
     "dfs-net/src/pacing/rule.rs",
     "dfs-storage/src/condemned.rs",
     "dfs-storage/src/driver",
@@ -189,6 +188,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "base64",
     "blake3",
     "bytes",
+    "indexmap",
     "lru",
     "parking_lot",
     "rustc-hash",
@@ -312,6 +312,30 @@ fn leases_are_measured_by_the_clock_that_counts_suspension() {
         storage.contains("Self::with_clock(BootInstant::now)"),
         "leases in service use another clock"
     );
+}
+
+/// The modules of the client. Each uses only those before it.
+const CLIENT: &str = "clock config_file options programs network members leader routing keys meta chunks lock_table \
+    mount refusals locks data kernel client executing fs conflicts connect admin verify earlier";
+
+#[test]
+fn modules_of_the_client_use_only_modules_below_them() {
+    let (source, order) = (root().join("dfs-client/src"), CLIENT.split(' ').collect::<Vec<_>>());
+    let level = |text: &str| {
+        let word = text.split(|c: char| !c.is_alphanumeric() && c != '_').next();
+        order.iter().position(|&module| Some(module) == word)
+    };
+    let mut files = Vec::new();
+    rust_files(&source, &mut files);
+    for file in files.iter().filter(|file| !file.ends_with("lib.rs")) {
+        let name = file.strip_prefix(&source).expect("below").to_string_lossy();
+        let own = level(&name).unwrap_or_else(|| panic!("{name} has no place in the order"));
+        let text = fs::read_to_string(file).expect("readable");
+        for line in text.lines().filter(|line| !line.trim_start().starts_with("//")) {
+            let is_upward = line.split("crate::").skip(1).filter_map(level).any(|used| used > own);
+            assert!(!is_upward, "{name} uses a module above it: {line}");
+        }
+    }
 }
 
 #[test]

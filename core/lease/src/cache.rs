@@ -12,8 +12,7 @@ use std::num::NonZeroUsize;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{Grant, LeaseRun, Recalls};
 use dfs_common::wire::namespace::{
-    Attributes, DirectoryEntry, FileKind, ListedName, NAMES_MAX, NamespaceAnswer, NamespaceChange, NamespaceOp,
-    NamespaceRead,
+    Attributes, DirectoryEntry, FileKind, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
 use dfs_common::{Error, ErrorCode, InodeId, Result, ValidName};
 use lru::LruCache;
@@ -21,7 +20,6 @@ use lru::LruCache;
 use crate::answers::is_certain;
 use crate::listings::{Listings, Page};
 use crate::recent::{Mark, RecentChanges};
-use crate::siblings::{self, Siblings};
 
 /// Maximum number of cached inodes: some 30 MiB with their names.
 const INODES: NonZeroUsize = NonZeroUsize::new(1 << 16).unwrap();
@@ -40,8 +38,6 @@ struct Known {
     link: Option<Vec<u8>>,
     /// A directory's parent.
     parent: Option<InodeId>,
-    /// How far a directory's files have been fetched.
-    siblings: Siblings,
 }
 
 /// A name, or the fact that it does not exist.
@@ -51,6 +47,10 @@ struct Name {
     directory: u64,
     inode: Option<InodeId>,
 }
+
+/// Tells one lease on a directory from the next.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DirectoryLease(u64);
 
 /// The moment before a request was sent.
 #[derive(Clone, Copy, Debug)]
@@ -193,11 +193,6 @@ impl NamespaceCache {
                 (NamespaceRead::Lookup { parent, name }, Ok(NamespaceAnswer::Attributes(attributes))) => {
                     if may(*parent) {
                         self.put_name(asked, *parent, name, Some(attributes.inode));
-                    }
-                    if attributes.kind != FileKind::Directory
-                        && let Some(directory) = self.known.peek_mut(parent)
-                    {
-                        directory.siblings.looked_up();
                     }
                     if may(attributes.inode) {
                         self.put_child(asked, *parent, attributes);
@@ -382,7 +377,6 @@ impl NamespaceCache {
                 attributes: None,
                 link: None,
                 parent: None,
-                siblings: Siblings::default(),
             }
         })
     }
@@ -475,30 +469,13 @@ impl NamespaceCache {
         }
     }
 
-    /// A question to send along with a lookup in this directory, so that later lookups need none.
-    ///
-    /// It leaves out subdirectories: a lease on one would slow down another mount that works there.
-    pub fn siblings(&mut self, inode: InodeId) -> Option<NamespaceRead> {
-        let directory = self.known.peek(&inode)?;
-        let (listing, mut progress) = ((inode, directory.number), directory.siblings);
-        if !progress.is_due(directory.attributes.as_ref()?) {
-            return None;
-        }
-        let read = if let Some((page, end)) = self.listings.page(listing, progress.after, siblings::TOGETHER) {
-            progress.after = page.last().map_or(progress.after, |entry| entry.cookie);
-            progress.is_done = end;
-            let is_cached = |inode| self.known.peek(inode).is_some_and(|known| known.attributes.is_some());
-            let wanted = page
-                .iter()
-                .filter(|entry| entry.kind != FileKind::Directory && !is_cached(&entry.inode));
-            let names: Vec<_> = wanted.map(|entry| entry.name.clone()).collect();
-            (!names.is_empty()).then_some(NamespaceRead::ReadEntries { inode, names })
-        } else {
-            let (cookie, limit) = (self.listings.last_cookie(listing), NAMES_MAX as u32);
-            (cookie > 0 || progress.begins_listing()).then_some(NamespaceRead::ReadNames { inode, cookie, limit })
-        };
-        self.known.peek_mut(&inode)?.siblings = progress;
-        read
+    pub(crate) fn directory(&self, inode: InodeId) -> Option<(DirectoryLease, &Attributes)> {
+        let known = self.known.peek(&inode)?;
+        Some((DirectoryLease(known.number), known.attributes.as_ref()?))
+    }
+
+    pub(crate) fn has_attributes(&self, inode: InodeId) -> bool {
+        self.known.peek(&inode).is_some_and(|known| known.attributes.is_some())
     }
 
     fn attributes(&mut self, inode: InodeId) -> Option<Attributes> {

@@ -105,17 +105,6 @@ impl Listings {
         (end || !page.is_empty()).then_some((page, end))
     }
 
-    /// Where the listing has to be continued. 0 if there is none.
-    pub(crate) fn last_cookie(&self, (directory, number): (InodeId, u64)) -> u64 {
-        let listing = self
-            .listings
-            .peek(&directory)
-            .filter(|listing| listing.number == number);
-        listing
-            .and_then(|listing| listing.entries.last())
-            .map_or(0, |entry| entry.cookie)
-    }
-
     pub(crate) fn forget(&mut self, directory: InodeId) {
         if let Some(listing) = self.listings.pop(&directory) {
             self.entries -= listing.entries.len();

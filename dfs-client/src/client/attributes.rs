@@ -11,8 +11,7 @@ use tokio::time::Instant;
 
 use super::opening::start_opening;
 use super::{Client, detached};
-use crate::kernel::KernelCache;
-use crate::meta::{Showing, mismatch};
+use crate::leader::mismatch;
 use crate::options::OpenMode;
 
 /// Up to this many dirty bytes are sent before a change of attributes: one request to a chain.
@@ -46,25 +45,6 @@ impl Client {
     pub fn is_being_written(&self, inode: InodeId) -> bool {
         let file = self.mount().open_file(inode);
         file.is_some_and(|file| !file.inner.lock().is_quiet())
-    }
-
-    /// Waits until the kernel has dropped what it has of an inode that this mount has changed
-    /// without the kernel's knowledge.
-    pub async fn forgotten_by_kernel(&self, inode: InodeId) {
-        self.mount().session.forgotten_by_kernel(&[inode]).await;
-    }
-
-    /// Without this, the mount waits until the kernel has forgotten attributes by itself, which
-    /// delays changes by other mounts.
-    pub fn connect_kernel(&self, kernel: Arc<dyn KernelCache>) {
-        self.mount().session.connect_kernel(kernel);
-    }
-
-    /// Must be called before an answer is sent that the kernel may keep for a moment. If another
-    /// mount then changes the inode, this one first waits until the kernel has dropped the answer.
-    #[must_use]
-    pub fn showing(&self) -> Showing<'_> {
-        self.mount().session.showing()
     }
 
     /// Changes what `set` names; `length` truncates or extends the file. `handle` is the open file

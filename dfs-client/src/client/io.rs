@@ -12,6 +12,7 @@ use super::{Client, detached};
 use crate::data::allocate::{Allocation, check_room};
 use crate::data::holes::Seek;
 use crate::data::writer::{Origin, too_big};
+use crate::kernel::Kernel;
 
 /// How long a request for the space that a file uses waits for its chains.
 const HOLES_WAIT: Duration = Duration::from_secs(1);
@@ -50,7 +51,7 @@ impl Client {
         let mount = self.mount();
         loop {
             let open = self.handle(handle).await?;
-            match mount.read_pages(&open, offset, size, mount.deadline()).await {
+            match Kernel::read_pages(mount, &open, offset, size).await {
                 Err(_) if self.has_slept(&open) => {}
                 outcome => return outcome,
             }

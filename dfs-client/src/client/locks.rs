@@ -4,8 +4,8 @@ use dfs_common::{ErrorCode, FileHandleId, FileLock, InodeId, LockFamily, LockKin
 use tokio_util::sync::CancellationToken;
 
 use super::Client;
-use crate::locks::LockWait;
-use crate::locks::reason::Reason;
+use crate::lock_table::reason::Reason;
+use crate::lock_table::waiting::LockWait;
 use crate::mount::Handle;
 
 impl Client {

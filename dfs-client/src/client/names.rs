@@ -6,7 +6,7 @@ use dfs_common::wire::namespace::{
 use dfs_common::{InodeId, Result, ValidName};
 
 use super::Client;
-use crate::meta::mismatch;
+use crate::leader::mismatch;
 
 impl Client {
     /// Finds a name in a directory. A path takes one call for each of its names.
@@ -39,7 +39,11 @@ impl Client {
     }
 
     fn found(&self, parent: InodeId, name: &ValidName, attributes: Attributes) -> Attributes {
-        self.mount().session.found(parent, [(name, &attributes)]);
+        self.mount()
+            .session
+            .prefetcher
+            .lock()
+            .found((parent, name), &attributes);
         self.mount().view(attributes)
     }
 

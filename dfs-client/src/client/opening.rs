@@ -9,10 +9,11 @@ use dfs_file::pending::CommitReason;
 use tokio::time::Instant;
 
 use super::{Client, detached};
-use crate::data::reason::Reason;
-use crate::data::state::FileState;
-use crate::meta::{SYSTEM, mismatch};
+use crate::leader::mismatch;
+use crate::meta::SYSTEM;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 use crate::options::{IfExists, OpenMode};
 
 /// How long an open waits for this mount's unreported writes to be committed, which makes the

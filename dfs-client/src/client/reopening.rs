@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::Client;
 use super::opening::start_opening;
-use crate::data::reason::Reason;
+use crate::mount::reason::Reason;
 use crate::mount::{Handle, Mount};
 
 impl Client {
@@ -19,7 +19,7 @@ impl Client {
     pub(super) async fn handle(&self, id: FileHandleId) -> Result<Arc<Handle>> {
         let mount = self.mount();
         match mount.leased_handle(id).await {
-            Err(error) if error.code == ErrorCode::SessionExpired && mount.session.kernel().is_some() => {
+            Err(error) if error.code == ErrorCode::SessionExpired && mount.pages.get().is_some() => {
                 if let Err(why) = Box::pin(reopen(mount, id)).await {
                     tracing::debug!(handle = id.get(), "it is not opened again: {why}");
                     return Err(error);
@@ -34,7 +34,7 @@ impl Client {
     pub(super) fn has_slept(&self, handle: &Handle) -> bool {
         let mount = self.mount();
         let is_alive = mount.session.is_leased() && mount.check_session(&handle.file).is_ok();
-        !is_alive && mount.session.kernel().is_some()
+        !is_alive && mount.pages.get().is_some()
     }
 }
 

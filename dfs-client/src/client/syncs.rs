@@ -6,7 +6,7 @@ use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
 use parking_lot::Mutex;
 
 use super::{Client, OpenDirectory, detached};
-use crate::data::state::FileState;
+use crate::mount::state::FileState;
 use crate::mount::{Handle, Mount, Reported};
 use crate::options::SyncScope;
 
@@ -39,7 +39,7 @@ impl Client {
         let handle = match self.mount().handle(handle) {
             Ok(handle) => handle,
             // It may be opened again.
-            Err(error) if error.code == ErrorCode::SessionExpired && self.mount().session.kernel().is_some() => {
+            Err(error) if error.code == ErrorCode::SessionExpired && self.mount().pages.get().is_some() => {
                 return None;
             }
             Err(error) => return Some(Err(error)),

@@ -7,7 +7,7 @@ use dfs_common::wire::namespace::{
 use dfs_common::{ErrorCode, InodeId, PolicyChange, Result};
 
 use super::Client;
-use crate::meta::mismatch;
+use crate::leader::mismatch;
 
 impl Client {
     /// Names that start with `user.dfs.` belong to the inode's policy.

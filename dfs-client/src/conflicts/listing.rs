@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::reason::or_gone;
 use crate::client::Client;
-use crate::meta::{Leader, mismatch};
+use crate::leader::{Leader, mismatch};
 
 /// Conflicts per request. One may have a path of 4 KiB and some thousand runs of blocks.
 pub(super) const PAGE: u32 = 64;

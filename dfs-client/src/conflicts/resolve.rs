@@ -11,7 +11,8 @@ use super::listing::Paths;
 use super::reason::{Reason, check_open, or_gone};
 use super::versions::{MIB, READ, Versions, write_all};
 use crate::client::Client;
-use crate::meta::{SYSTEM, mismatch};
+use crate::leader::mismatch;
+use crate::meta::SYSTEM;
 use crate::options::{OpenMode, SyncScope};
 
 const WRITE: OpenMode = OpenMode { write: true, ..READ };

@@ -11,7 +11,7 @@ use super::listing::Paths;
 use super::other::{OtherVersion, reads};
 use super::reason::{Reason, check_open, or_gone};
 use crate::client::Client;
-use crate::data::state::Reading;
+use crate::mount::state::Reading;
 use crate::options::OpenMode;
 
 /// Bytes copied at a time: one I/O.

@@ -11,9 +11,9 @@ use dfs_file::blocks::plan;
 use dfs_file::fate::uncovered;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 impl Mount {
     /// Leaves out what cuts have removed since it was acknowledged.

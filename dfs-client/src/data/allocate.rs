@@ -11,10 +11,10 @@ use dfs_common::{ErrorCode, Result};
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::timeout;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// What happens to the length of a file that is shorter than the allocated range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

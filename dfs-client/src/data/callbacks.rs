@@ -9,7 +9,6 @@
 //! Invariant: nothing that a callback waits for depends on another callback. So no turn of the file
 //! is held meanwhile, and pages that the kernel writes back are called for in the background.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,8 +17,8 @@ use dfs_common::wire::lease::LeaseRun;
 use dfs_common::{InodeId, Result};
 use tokio::time::Instant;
 
-use super::state::FileState;
 use crate::mount::Mount;
+use crate::mount::state::FileState;
 
 /// Pages that the kernel writes back within this time share one callback.
 const GATHER: Duration = Duration::from_millis(10);
@@ -97,29 +96,6 @@ impl Mount {
         }
     }
 
-    /// Makes the stores to mappings visible to other mounts, before a lock is handed over: those to
-    /// `file`, and to every file that one of these processes has mapped or has just unmapped.
-    pub(crate) async fn publish_stores(&self, file: Option<InodeId>, processes: BTreeSet<u32>) {
-        let Some(kernel) = self.session.kernel() else { return };
-        let find = move || {
-            processes
-                .iter()
-                .flat_map(|&process| kernel.mapped_by(process))
-                .collect()
-        };
-        let found = tokio::time::timeout_at(self.deadline(), tokio::task::spawn_blocking(find)).await;
-        let mut mapped: BTreeSet<InodeId> = found.ok().and_then(std::result::Result::ok).unwrap_or_default();
-        mapped.extend(file);
-        for file in mapped.into_iter().filter_map(|inode| self.open_file(inode)) {
-            self.collect_stores(&file).await;
-        }
-        let is_owing = |file: &&Arc<FileState>| file.inner.lock().readers().is_owing();
-        let owing: Vec<_> = self.files.lock().open.values().filter(is_owing).cloned().collect();
-        for file in owing {
-            self.publish(&file).await;
-        }
-    }
-
     /// Waits until every mount has released the locks and programs of this file whose descriptors
     /// are closed. Kernels report the last close in the background.
     pub(crate) async fn finish_closes_everywhere(&self, inode: InodeId) {
@@ -134,8 +110,8 @@ impl Mount {
 
     /// The same for this mount alone.
     pub(crate) async fn finish_closes(&self, inode: InodeId) {
-        if let Some(kernel) = self.session.kernel() {
-            kernel.closes_arrived(inode).await;
+        if let Some(pages) = self.pages.get() {
+            pages.closes_arrived(inode).await;
         }
         let until = Instant::now() + CLOSES_PATIENCE;
         let is_releasing = || {
@@ -150,7 +126,15 @@ impl Mount {
     /// Carries out another mount's callback, and answers it.
     pub(super) async fn answer_callback(&self, run: LeaseRun, Callback { number, inode, kind }: Callback) {
         let file_use = match kind {
-            CallbackKind::DropPages { length_bytes } => self.drop_pages_for_others(inode, length_bytes).await,
+            CallbackKind::DropPages { length_bytes } => {
+                if let Some(file) = self.open_file(inode) {
+                    file.inner.lock().watch_mut().called_back();
+                }
+                match self.pages.get() {
+                    Some(pages) => pages.refresh(self, inode, length_bytes).await,
+                    None => FileUse::Closed,
+                }
+            }
             CallbackKind::FinishCloses => {
                 self.finish_closes(inode).await;
                 FileUse::Closed

@@ -2,6 +2,7 @@
 //! to grow without reports.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{LeaseRun, WriteRecall};
@@ -14,10 +15,10 @@ use dfs_net::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::state::FileState;
 use super::waiting::timeout;
 use crate::meta::{Buffers, SYSTEM};
 use crate::mount::Mount;
+use crate::mount::state::FileState;
 
 impl Mount {
     /// For close(2): sends everything to the chains, then commits it to metadata. Costs nothing if
@@ -270,7 +271,10 @@ impl Buffers for Mount {
     }
 
     fn leases_ended(self: &Arc<Self>) {
-        self.check_open_files();
+        self.lapses.fetch_add(1, Ordering::AcqRel);
+        if let Some(pages) = self.pages.get() {
+            Arc::clone(pages).leases_ended(Arc::clone(self));
+        }
         self.report_programs();
     }
 

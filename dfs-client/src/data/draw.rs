@@ -15,11 +15,11 @@ use dfs_common::wire::meta::AllowanceRequest;
 use dfs_common::{ErrorCode, InodeId, Owner, Result, VolumeId};
 use tokio::time::Instant;
 
-use super::allowances::{Allowance, State};
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::timeout;
 use crate::mount::Mount;
+use crate::mount::allowances::{Allowance, State};
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// Requested in addition to what a write needs, so that not every write has to send a request.
 const IN_ADVANCE_BYTES: u64 = 64 << 20;

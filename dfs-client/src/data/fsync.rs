@@ -18,11 +18,11 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::join_all;
 use crate::chunks::Durability;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 use crate::options::SyncScope;
 
 /// Most slabs that an fsync sends with the sync flag. For more, one Sync per chain is cheaper.

@@ -17,9 +17,9 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// What to find from an offset on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +93,9 @@ impl Mount {
             if !sparse {
                 return Ok(Some(if what == Seek::Data { offset } else { length }));
             }
-            self.collect_stores(file).await;
+            if let Some(pages) = self.pages.get() {
+                pages.collect_stores(file, self.deadline()).await;
+            }
             self.drain(file, deadline).await?;
             let found = match what {
                 Seek::Data => self.next_data(file, offset, deadline).await?.filter(|&at| at < length),

@@ -20,10 +20,10 @@ use dfs_file::write_state::{Need, Tenure};
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::{Cover, FileState};
 use super::waiting::{LOOK_EVERY, timeout};
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::{Cover, FileState};
 
 /// Another mount waits at most this long for the writes that are buffered here. After that, it sees
 /// the file without them.

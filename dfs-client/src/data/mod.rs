@@ -2,23 +2,18 @@
 
 mod after_cuts;
 pub(crate) mod allocate;
-pub(crate) mod allowances;
 mod callbacks;
 pub(crate) mod commit;
 mod draw;
 pub(crate) mod fsync;
 pub(crate) mod holes;
 mod lease;
-mod mappings;
+pub(crate) mod looking;
 mod punch;
-pub(crate) mod read_ahead;
 pub(crate) mod reader;
-pub(crate) mod reason;
-mod rechecks;
 pub(crate) mod rewrite;
 mod room;
 mod runs;
-pub(crate) mod state;
 mod sync_all;
 pub(crate) mod truncate;
 pub(crate) mod waiting;

@@ -20,11 +20,11 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::{join_all, timeout};
 use super::writer::unexpected_change;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 use crate::options::SyncScope;
 
 /// Chunks that are changed in one step.

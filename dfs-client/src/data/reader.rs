@@ -24,10 +24,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::read_ahead::{Fetched, SEGMENT_AGE, Segment, fetched};
-use super::reason::Reason;
-use super::state::{FileState, Reading};
 use super::truncate::LIVE_WRITER;
+use crate::mount::read_ahead::{Fetched, SEGMENT_AGE, Segment, fetched};
+use crate::mount::reason::Reason;
+use crate::mount::state::{FileState, Reading};
 use crate::mount::{Handle, Mount};
 
 /// A commit counts as overdue this long before other mounts stop waiting for it.
@@ -130,36 +130,6 @@ impl Mount {
             return Ok(base);
         }
         Ok(overlay(base.into(), offset, &pieces))
-    }
-
-    /// Reads pages that the kernel is going to keep, perhaps for a program that has mapped them.
-    pub(crate) async fn read_pages(
-        self: &Arc<Self>,
-        handle: &Handle,
-        offset: u64,
-        size: u32,
-        deadline: Instant,
-    ) -> Result<Bytes> {
-        let file = &handle.file;
-        self.look_before_read(file, deadline).await;
-        loop {
-            let as_of = {
-                let mut inner = file.inner.lock();
-                let history = inner.history(file.session);
-                inner.watch_mut().note_age(history.others);
-                (history, self.kernel_pages.ticket())
-            };
-            let bytes = self.read(handle, offset, size, deadline).await?;
-            // The kernel fills the rest of the pages with zeros. If it has learned a greater length
-            // in the meantime, it shows them as content.
-            let is_short = bytes.len() < size as usize;
-            if is_short && file.grows_beyond(offset + bytes.len() as u64, deadline).await {
-                continue;
-            }
-            self.kernel_pages.read(file.inode, offset, &bytes, as_of);
-
-            return Ok(bytes);
-        }
     }
 
     /// If another mount has cut the file, checks that this mount's own writes are still there

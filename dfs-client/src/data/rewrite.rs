@@ -27,11 +27,11 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 use super::fsync::VOUCHES_FOR_NOTHING;
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::timeout;
 use crate::chunks::Durability;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// Kept writes that must be on their chain.
 struct Replay<'a> {

@@ -6,10 +6,10 @@ use dfs_common::Result;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::timeout;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// Room for a write in the budgets of its file and of the mount. It is returned when this is
 /// dropped, also by a killed writer.

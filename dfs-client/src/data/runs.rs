@@ -15,11 +15,11 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::{join_all, timeout};
 use crate::chunks::{Durability, Written as Placed};
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// Where the rest of a partially written block comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

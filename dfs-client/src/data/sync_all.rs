@@ -17,9 +17,9 @@ use dfs_tasks::contained;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::state::FileState;
 use super::waiting::join_all;
 use crate::mount::Mount;
+use crate::mount::state::FileState;
 
 /// Acknowledged data is synced after this long, even without an fsync.
 pub(crate) const SYNC_AGE_MS: u64 = 1_500;

@@ -31,13 +31,13 @@ use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::FileState;
 use super::waiting::{LOOK_EVERY, join_all, timeout};
 use super::writer::{too_big, unexpected_change};
 use crate::chunks::Durability;
 use crate::meta::SYSTEM;
 use crate::mount::Mount;
+use crate::mount::reason::Reason;
+use crate::mount::state::FileState;
 
 /// Up to this many chunks are removed with one request each. For more, each chain gets one request
 /// for a range.

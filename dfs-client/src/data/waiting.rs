@@ -6,7 +6,7 @@ use dfs_common::Result;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::reason::Reason;
+use crate::mount::reason::Reason;
 
 /// Interval between checks of a file that another mount is about to commit or to cut.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(50);

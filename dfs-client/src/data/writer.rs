@@ -24,10 +24,10 @@ use dfs_net::BoxFuture;
 use dfs_tasks::{contained, trace};
 use tokio::time::Instant;
 
-use super::reason::Reason;
-use super::state::{Cover, FileState};
 use super::waiting::{LOOK_EVERY, timeout};
 use crate::chunks::Durability;
+use crate::mount::reason::Reason;
+use crate::mount::state::{Cover, FileState};
 use crate::mount::{Handle, Mount};
 
 /// Once this many bytes are uncommitted, they are committed before their age, because others may
@@ -200,13 +200,8 @@ impl Mount {
             Some(Changed::Length(length)) => self.call_readers(file, Some(length)).await,
             Some(Changed::Mapping) => self.call_readers_soon(file),
         }
-        if then.displaced.is_some()
-            && self
-                .session
-                .kernel()
-                .is_some_and(|kernel| kernel.is_watched(file.inode))
-        {
-            self.refresh_kernel(file, then.displaced).await;
+        if let Some(pages) = self.pages.get().filter(|_| then.displaced.is_some()) {
+            pages.refresh(self, file.inode, then.displaced).await;
         }
     }
 

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use super::walk::{LastLink, UMASK, at, ends_with_slash, walk};
 use crate::client::Client;
-use crate::data::reason::Reason;
+use crate::mount::reason::Reason;
 use crate::options::{IfExists, OpenMode, SyncScope};
 
 /// The most that one read or write moves. An append of up to this size is atomic.

@@ -9,7 +9,7 @@ use dfs_common::{InodeId, RetryClass, SessionId};
 use tokio_util::sync::CancellationToken;
 
 use super::PAUSE;
-use super::known::{Decider, FileLocks};
+use crate::lock_table::known::{Decider, FileLocks};
 use crate::mount::Mount;
 
 /// With more files than this, the decision about those without locks is returned to the group.

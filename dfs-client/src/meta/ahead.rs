@@ -33,7 +33,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::held::{Departed, Foreseen, Held, Known, Missing, Ticket};
+use super::held::{Departed, Foreseen, Held, Known, Ticket};
 use super::reason::Reason;
 use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
@@ -186,10 +186,10 @@ impl Sending<'_> {
     }
 
     /// The answer to a request for existing inodes. Returns whether more is held now.
-    pub(super) fn holds(mut self, missing: &Missing, found: HeldDirectory) -> bool {
+    pub(super) fn holds(mut self, found: HeldDirectory) -> bool {
         self.done = true;
         let mut inner = self.ahead.inner.lock();
-        inner.held.hold_existing((self.epoch, self.ticket), missing, found)
+        inner.held.hold_existing((self.epoch, self.ticket), found)
     }
 
     fn finish(&self, created: Option<(Place<'_>, &Attributes, ListGrant)>) {
@@ -343,10 +343,6 @@ impl Ahead {
         for (read, answer) in reads.iter().zip(answers) {
             inner.held.learn(asked, read, answer);
         }
-    }
-
-    pub(super) fn attributes(&self, now_ms: u64, inode: InodeId) -> Option<Attributes> {
-        self.valid(now_ms)?.held.attributes(inode).cloned()
     }
 
     /// The inode that has this name, if one of the two is held.

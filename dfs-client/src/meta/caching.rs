@@ -12,17 +12,18 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{RecallQuestion, Recalls};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, Result, SessionId, ValidName};
-use dfs_lease::{Asked, Changed, RunHeard};
+use dfs_common::{ErrorCode, InodeId, Place, Result, SessionId, ValidName};
+use dfs_lease::{Asked, Changed, NamespaceCache, RunHeard};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::ahead::{End, Own};
 use super::buffers::Buffers;
 use super::held::Target;
+use super::name_cache::NameCache;
 
-use super::reason::unexpected;
 use super::session::Session;
+use crate::leader::unexpected;
 
 /// How long one request for recalls waits at the leader. Well below the lease that its answer
 /// renews.
@@ -49,9 +50,7 @@ impl InProgress<'_> {
     pub(super) fn changed(mut self, answer: Changed<'_>) {
         if let Some(asked) = self.asked.take() {
             let is_held = |inode| self.session.ahead.is_held(inode);
-            self.session
-                .leases
-                .changed(self.session.now_ms(), asked, self.op, Some(answer), is_held);
+            self.session.leases.changed(asked, self.op, Some(answer), is_held);
         }
     }
 
@@ -66,9 +65,7 @@ impl Drop for InProgress<'_> {
     fn drop(&mut self) {
         if let Some(asked) = self.asked {
             let is_held = |inode| self.session.ahead.is_held(inode);
-            self.session
-                .leases
-                .changed(self.session.now_ms(), asked, self.op, None, is_held);
+            self.session.leases.changed(asked, self.op, None, is_held);
         }
     }
 }
@@ -123,6 +120,72 @@ impl Session {
         self.now_ms() < self.leases.until_ms() && self.leases.inner.lock().cache.vouches(attributes)
     }
 
+    /// For how long a cache above may keep these attributes, and the name that led to them.
+    pub(crate) fn vouches_for_ms(&self, place: Option<Place<'_>>, attributes: &Attributes) -> u64 {
+        let inode = attributes.inode;
+        self.vouches_if(inode, place, |cache| {
+            let is_current = match self.ahead.change_of(self.now_ms(), inode) {
+                Some(change) => change == attributes.change,
+                None => cache.vouches(attributes),
+            };
+            let child = |(parent, name)| {
+                let held = self.ahead.child(self.now_ms(), parent, name);
+                held.or_else(|| cache.child(parent, name))
+            };
+            is_current && place.is_none_or(|place| child(place) == Some(inode))
+        })
+    }
+
+    /// The same for the absence of a name.
+    pub(crate) fn vouches_for_absence_ms(&self, (parent, name): Place<'_>) -> u64 {
+        let lookup = NamespaceRead::Lookup {
+            parent,
+            name: name.clone(),
+        };
+        self.vouches_if(parent, None, |cache| match self.ahead.read(self.now_ms(), &lookup) {
+            Some(own) => matches!(own, Own::Answer(Err(_))),
+            None => cache.lacks(parent, name),
+        })
+    }
+
+    fn vouches_if(
+        &self,
+        inode: InodeId,
+        place: Option<Place<'_>>,
+        is_current: impl FnOnce(&NamespaceCache) -> bool,
+    ) -> u64 {
+        let both = || place.map(|(parent, _)| parent).into_iter().chain([inode]);
+        if both().any(|inode| self.ahead.is_returning(inode)) {
+            return 0;
+        }
+        let mut until_ms = self.leases.until_ms();
+        if both().any(|inode| self.ahead.is_held(inode)) {
+            until_ms = until_ms.min(self.ahead.until_ms());
+        }
+        if !is_current(&self.leases.inner.lock().cache) {
+            return 0;
+        }
+        until_ms.saturating_sub(self.now_ms())
+    }
+
+    /// From now on, recalls wait for this cache too.
+    pub(crate) fn cached_by(&self, above: impl FnOnce() -> Arc<dyn NameCache>) {
+        self.leases.above.get_or_init(above);
+    }
+
+    /// Waits until the kernel has dropped what it has of inodes that changed without its knowledge.
+    pub(crate) async fn forgotten_by_kernel(&self, inodes: &[InodeId]) {
+        if let Some(above) = self.leases.above.get() {
+            above.forget(inodes).await;
+        }
+    }
+
+    pub(crate) async fn all_forgotten_by_kernel(&self) {
+        if let Some(above) = self.leases.above.get() {
+            above.forget_all().await;
+        }
+    }
+
     /// Whether this mount has its leases, so that no callback can have passed it by unnoticed.
     pub(crate) fn has_leases(&self) -> bool {
         self.now_ms() < self.leases.until_ms()
@@ -171,12 +234,15 @@ impl Session {
         let MetaResponse::Recalls(recalls) = self.leader.ask(&request, deadline, RECALL_WAIT, &what).await? else {
             return Err(unexpected("a request for recalls"));
         };
+        if let Some(above) = self.leases.above.get() {
+            above.recalled(&recalls.inodes);
+        }
         let heard = {
             let mut inner = self.leases.inner.lock();
             if self.id() != session {
                 return Ok(());
             }
-            inner.shown.recalled(self.now_ms(), &recalls.inodes);
+
             inner.recall(&recalls)
         };
         if heard == RunHeard::Former {

@@ -8,8 +8,8 @@ use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::{InodeId, Result};
 use tokio::time::Instant;
 
-use super::reason::unexpected;
 use super::session::Session;
+use crate::leader::unexpected;
 
 /// A second longer than the leader waits for the other mounts.
 const CALL_TIME: Duration = Duration::from_secs(7);

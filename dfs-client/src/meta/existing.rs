@@ -8,19 +8,28 @@ use std::time::Duration;
 use dfs_common::wire::hold::HoldRequest;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{NAMES_MAX, NamespaceAnswer, NamespaceOp, NamespaceRead};
-use dfs_common::{Hold, InodeId, Result, ValidName};
+use dfs_common::{Hold, InodeId, Place, Result, ValidName};
+use dfs_lease::HELD_FIRST;
 use tokio::time::Instant;
 
 use super::ahead::Ahead;
 use super::held::Missing;
-use super::reason::unexpected;
 use super::session::Session;
+use crate::leader::unexpected;
 
 /// Time for changes of a directory that are under way to end, before the mount asks for it.
 const QUIET_TIME: Duration = Duration::from_millis(30);
 
 /// Changes in the directory wait this long for the answer.
 const ANSWER_TIME: Duration = Duration::from_millis(400);
+
+/// The files to hold with a directory. A change needs the first.
+#[derive(Default)]
+struct Wanted {
+    files: Vec<ValidName>,
+    /// How many the leader adds, in the order of the listing.
+    others: u32,
+}
 
 /// A request for existing inodes.
 struct Arriving<'a> {
@@ -41,9 +50,9 @@ impl Drop for Arriving<'_> {
 }
 
 impl Ahead {
-    fn arrive(&self, op: &NamespaceOp) -> Option<Arriving<'_>> {
+    fn arrive(&self, op: &NamespaceOp, edited: Option<Place<'_>>) -> Option<Arriving<'_>> {
         let mut inner = self.inner.lock();
-        let missing = inner.held.missing(op)?;
+        let missing = inner.held.missing(op, edited)?;
         let may_hold = inner.held.epoch().is_some() && !inner.is_stopped() && !inner.yielding;
         if !inner.requests.is_due(missing.directory) || !may_hold {
             return None;
@@ -77,7 +86,14 @@ impl Session {
     /// Gets the holds that are missing to make this change here, if that is worth a request.
     /// Returns whether to try it again.
     pub(super) async fn hold_more(&self, op: &NamespaceOp, deadline: Instant) -> bool {
-        let Some(arriving) = self.ahead.arrive(op) else {
+        let edited = match *op {
+            NamespaceOp::SetAttributes {
+                inode, commit: None, ..
+            } if !self.ahead.is_held(inode) => self.prefetcher.lock().edits(inode),
+            _ => None,
+        };
+        let edited = edited.as_ref().map(|(directory, name)| (*directory, name));
+        let Some(arriving) = self.ahead.arrive(op, edited) else {
             return false;
         };
         let missing = &arriving.missing;
@@ -87,7 +103,10 @@ impl Session {
             self.is_reported(missing.directory, until).await && self.ahead.is_quiet(missing.directory, until).await;
         let (is_missing, may_ask) = {
             let inner = self.ahead.inner.lock();
-            (inner.held.missing(op).as_ref() == Some(missing), !inner.is_stopped())
+            (
+                inner.held.missing(op, edited).as_ref() == Some(missing),
+                !inner.is_stopped(),
+            )
         };
         if is_quiet && !is_missing {
             // It came back with the answer to another change.
@@ -97,9 +116,16 @@ impl Session {
             return false;
         }
         let until = deadline.min(now + ANSWER_TIME);
+        let asked = async {
+            match self.choose(op, missing, until).await? {
+                Some(wanted) => self.ask_to_hold(missing.directory, wanted, until).await.map(Some),
+                None => Ok(None),
+            }
+        };
         let holds_more = is_quiet
-            && match self.ask_to_hold(missing, until).await {
-                Ok(holds_more) => holds_more,
+            && match asked.await {
+                Ok(Some(holds_more)) => holds_more,
+                Ok(None) => return false,
                 Err(error) => {
                     tracing::debug!(%error, "inode {} is not held", missing.directory);
                     false
@@ -108,53 +134,71 @@ impl Session {
         tracing::debug!(is_quiet, holds_more, "asked to hold inode {}", missing.directory);
         if !holds_more {
             self.ahead.inner.lock().requests.refuse(missing.directory);
-        } else if let Err(error) = self.learn_names(op, missing.directory, until).await {
-            tracing::debug!(%error, "the names in inode {} stay unknown", missing.directory);
+        } else if let Err(error) = self.learn_new_name(op, until).await {
+            tracing::debug!(%error, "a name in inode {} stays unknown", missing.directory);
         }
         holds_more
     }
 
-    /// Asks for all names of a large held directory if that is due, else for the new name of a
-    /// rename.
-    async fn learn_names(&self, op: &NamespaceOp, inode: InodeId, deadline: Instant) -> Result<()> {
-        let unlisted = self.ahead.inner.lock().held.begin_listing(inode);
-        if let Some(unlisted) = unlisted {
-            let (mut all, mut cookie, limit) = (Vec::new(), 0, NAMES_MAX as u32);
-            loop {
-                let read = NamespaceRead::ReadNames { inode, cookie, limit };
-                let NamespaceAnswer::Names { names, end } = self.ask(read, deadline).await? else {
-                    return Err(unexpected("a read"));
-                };
-                let last = names.last().map(|entry| entry.cookie).filter(|_| !end);
-                all.extend(names.into_iter().map(|entry| (entry.name, entry.inode)));
-                let Some(last) = last else { break };
-                cookie = last;
-            }
-            self.ahead.inner.lock().held.listed(unlisted, &all);
-        } else if let NamespaceOp::Rename {
+    /// Which files to ask for. `None`: they are not worth a request.
+    async fn choose(&self, op: &NamespaceOp, missing: &Missing, deadline: Instant) -> Result<Option<Wanted>> {
+        let (directory, Some(name)) = (missing.directory, &missing.file) else {
+            return Ok(Some(Wanted::default()));
+        };
+        let with = |next: Vec<_>, others| {
+            let files = std::iter::once(name.clone()).chain(next).collect();
+            Some(Wanted { files, others })
+        };
+        let Some(attributes) = self.ahead.inner.lock().held.attributes(directory).cloned() else {
+            let next = self.prefetcher.lock().following((directory, name), HELD_FIRST);
+            let others = if next.is_empty() { HELD_FIRST as u32 } else { 0 };
+            return Ok(with(next, others));
+        };
+        let Some(most) = self.prefetcher.lock().to_hold(directory) else {
+            return Ok(None);
+        };
+        let next = self.prefetcher.lock().following((directory, name), most);
+        if !next.is_empty() {
+            return Ok(with(next, 0));
+        }
+        let unlisted = self.ahead.inner.lock().held.begin_listing(directory);
+        if let Some(unlisted) = unlisted.filter(|_| self.prefetcher.lock().begins_listing(&attributes)) {
+            let names = self.all_names(directory, deadline).await?;
+            self.ahead.inner.lock().held.listed(unlisted, &names);
+        }
+        let next = self.ahead.inner.lock().held.not_held(directory, name, most);
+        // A rename that is sent ends the hold on the directory.
+        let alone = matches!(op, NamespaceOp::Rename { .. }).then(Vec::new);
+        Ok(next.or(alone).and_then(|next| with(next, 0)))
+    }
+
+    async fn all_names(&self, inode: InodeId, deadline: Instant) -> Result<Vec<(ValidName, InodeId)>> {
+        let (mut all, mut cookie, limit) = (Vec::new(), 0, NAMES_MAX as u32);
+        loop {
+            let read = NamespaceRead::ReadNames { inode, cookie, limit };
+            let NamespaceAnswer::Names { names, end } = self.ask(read, deadline).await? else {
+                return Err(unexpected("a read"));
+            };
+            let last = names.last().map(|entry| entry.cookie).filter(|_| !end);
+            all.extend(names.into_iter().map(|entry| (entry.name, entry.inode)));
+            let Some(last) = last else { return Ok(all) };
+            cookie = last;
+        }
+    }
+
+    /// Asks where the new name of a rename leads. The table learns from the answer.
+    async fn learn_new_name(&self, op: &NamespaceOp, deadline: Instant) -> Result<()> {
+        if let NamespaceOp::Rename {
             new_parent, new_name, ..
         } = op
         {
             let (parent, name) = (*new_parent, new_name.clone());
             let reads = vec![NamespaceRead::Lookup { parent, name }];
             if self.ahead.are_unknown(&reads) {
-                // The table learns from the answer.
                 self.read(reads, deadline).await?;
             }
         }
         Ok(())
-    }
-
-    /// Chooses so many files to hold along with this one. Returns those that this mount can name,
-    /// and how many the leader is to add in the order of the listing.
-    fn choose(&self, directory: InodeId, name: &ValidName, others: u32) -> (Vec<ValidName>, u32) {
-        let not_held = self.ahead.inner.lock().held.not_held(directory, name, others as usize);
-        if let Some(names) = not_held {
-            return (names, 0);
-        }
-        let next = self.next_by_inode(directory, name, others);
-        let others = if next.is_empty() { others } else { 0 };
-        (next, others)
     }
 
     /// Waits until the group knows all changes of a directory that has left the table.
@@ -165,30 +209,29 @@ impl Session {
             || self.ahead.wait_reported(until).await.is_ok()
     }
 
-    async fn ask_to_hold(&self, missing: &Missing, deadline: Instant) -> Result<bool> {
+    async fn ask_to_hold(
+        &self,
+        directory: InodeId,
+        Wanted { files, others }: Wanted,
+        deadline: Instant,
+    ) -> Result<bool> {
         let session = self.id();
         let overtaken = self.ahead.overtaken();
         let Some(sending) = self.ahead.sending_any() else {
             return Ok(false);
         };
         self.ahead.inner.lock().held.requests_existing();
-        let (files, others) = match &missing.file {
-            None => (Vec::new(), 0),
-            Some((name, others)) => {
-                let (next, others) = self.choose(missing.directory, name, *others);
-                (std::iter::once(name.clone()).chain(next).collect(), others)
-            }
-        };
+        let needed = files.first().cloned();
         let request = MetaRequest::Hold(HoldRequest {
             hold: Hold {
                 session,
                 epoch: sending.epoch,
             },
-            directory: missing.directory,
+            directory,
             files,
             others,
         });
-        let what = || format!("hold on directory {}", missing.directory);
+        let what = || format!("hold on directory {directory}");
         let MetaResponse::Held(found) = self.leader.ask(&request, deadline, Duration::ZERO, &what).await? else {
             return Err(unexpected("a request for a hold"));
         };
@@ -199,14 +242,20 @@ impl Session {
             return Ok(false);
         };
         let has_changed = |inode| self.ahead.may_have_changed(overtaken, [inode]);
-        if !self.ahead.is_held(missing.directory) && has_changed(missing.directory) {
+        if !self.ahead.is_held(directory) && has_changed(directory) {
             return Ok(false);
         }
         found.files.retain(|file| !has_changed(file.inode));
         let inodes: Vec<InodeId> = found.inodes().collect();
-        let holds_more = sending.holds(missing, *found);
+        let holds_more = sending.holds(*found);
         // From now on this mount changes them without the leader.
         self.leases.forget(&inodes);
+        let is_useful = needed.map(|name| self.ahead.inner.lock().held.child(directory, &name).is_some());
+        match is_useful {
+            Some(true) => self.prefetcher.lock().held(directory),
+            Some(false) => self.prefetcher.lock().not_held(directory),
+            None => {}
+        }
         Ok(holds_more)
     }
 }

@@ -24,7 +24,6 @@ mod name_filter;
 mod names;
 mod overlaps;
 mod permissions;
-mod places;
 mod premise;
 mod returning;
 
@@ -45,7 +44,6 @@ use crate::options::IfExists;
 use directory::Existing;
 use name_filter::NameFilter;
 use overlaps::{Overlaps, Scope};
-use places::Places;
 
 pub(crate) use directory::{Known, Missing, Target};
 pub(crate) use overlaps::Ticket;
@@ -167,7 +165,7 @@ pub(crate) struct Held {
     overlaps: Overlaps,
     /// The newest first. They outlast an epoch that ends in order.
     filters: Vec<NameFilter>,
-    places: Places,
+
     /// In whose name the mount acts. `None`: it is a host's, whose kernel checks permissions.
     actor: Option<Actor>,
     /// For the held inodes that an access list governs.
@@ -291,12 +289,8 @@ impl Held {
     pub(crate) fn leave(&mut self, op: &NamespaceOp, known: &Known<'_>) -> Departed {
         let departed = self.send_away(op);
         self.drop_nameless(op, known);
-        if let Some(directory) = self.places.send(op) {
-            self.note_sent(directory);
-        }
         for parent in op.parents() {
             self.drop_inode(parent);
-            self.note_sent(parent);
         }
         match op {
             NamespaceOp::Unlink { parent, name } | NamespaceOp::Rmdir { parent, name } => {
@@ -458,12 +452,7 @@ impl Held {
             return Outcome::NotHere;
         };
         match self.keeping_filters(op, |held| held.make(setting, caller, op)) {
-            Ok(foreseen) => {
-                if let Some((_, (directory, _))) = self.places.edited(op) {
-                    self.note_used(directory);
-                }
-                Outcome::Foreseen(Box::new(foreseen))
-            }
+            Ok(foreseen) => Outcome::Foreseen(Box::new(foreseen)),
             Err(outcome) => outcome,
         }
     }

@@ -353,7 +353,7 @@ impl World {
     /// The mount asks for what it would have to hold to make a change. Some directories count as
     /// large, so that it does not get all their names.
     fn hold_for(&mut self, op: &NamespaceOp) {
-        let (Some(missing), Some(epoch)) = (self.held.missing(op), self.held.epoch()) else {
+        let (Some(missing), Some(epoch)) = (self.held.missing(op, None), self.held.epoch()) else {
             return;
         };
         let directory = missing.directory;
@@ -362,8 +362,10 @@ impl World {
             self.flush();
         }
         let ticket = self.held.sending();
-        let files = missing.file.as_ref().map_or_else(Vec::new, |(name, others)| {
-            self.state.names(directory, Some(name), *others as usize + 1).unwrap()
+        let files = missing.file.as_ref().map_or_else(Vec::new, |name| {
+            self.state
+                .names(directory, Some(name), [64, 1][self.clock as usize % 2])
+                .unwrap()
         });
         let session = self.mount;
         let command = CommandKind::Hold {
@@ -393,7 +395,7 @@ impl World {
         });
         match found {
             Some(found) => {
-                self.held.hold_existing((epoch, ticket), &missing, found);
+                self.held.hold_existing((epoch, ticket), found);
             }
             None => self.held.answered((epoch, ticket), None),
         }

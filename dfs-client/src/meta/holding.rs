@@ -12,8 +12,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::ahead::{Ahead, End, LOW_NUMBERS, PAUSE, REPORT_DEADLINE};
 use super::buffers::Buffers;
-use super::reason::{Reason, unexpected};
+use super::reason::Reason;
 use super::session::Session;
+use crate::leader::unexpected;
 
 /// Interval between two looks at the epoch.
 const LOOK_EVERY: Duration = Duration::from_millis(250);

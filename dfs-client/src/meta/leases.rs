@@ -1,4 +1,4 @@
-//! The caches of names and attributes that this mount and its kernel have, and the write leases
+//! The caches of names and attributes that this mount has, and the write leases
 //! (see `dfs_lease`). `caching` uses and renews the first, `writing` the others.
 
 use std::collections::BTreeSet;
@@ -9,11 +9,11 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{Grant, LEASE_MS};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::{InodeId, Result};
-use dfs_lease::{Asked, Changed, NamespaceCache, Outdated, Shown, WriteLeases};
-use parking_lot::{Mutex, RwLock};
+use dfs_lease::{Asked, Changed, NamespaceCache, WriteLeases};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::kernel::KernelCache;
+use super::name_cache::NameCache;
 
 /// A run of leases begins.
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ pub(super) struct Joining {
 #[derive(Debug, Default)]
 pub(super) struct Inner {
     pub(super) cache: NamespaceCache,
-    pub(super) shown: Shown,
+
     pub(super) writes: WriteLeases,
     pub(super) joining: Option<Joining>,
 }
@@ -35,16 +35,12 @@ pub(super) struct Inner {
 pub(crate) struct Leases {
     /// Always locked before `Ahead::inner`.
     pub(super) inner: Mutex<Inner>,
-    /// Shared by answers on their way to the kernel, from the check that they are current until the
-    /// kernel has them. Whoever locks it exclusively knows that all earlier answers are in `shown`.
-    pub(super) replies: RwLock<()>,
     /// When the last request for recalls was sent that the leader answered, in milliseconds of the
     /// session's clock. 0 stands for never.
     pub(super) contact_ms: AtomicU64,
     /// Ticks when the leader has renewed the leases.
     pub(super) begun: watch::Sender<()>,
-    /// Drops what the kernel has, once there is a kernel.
-    pub(super) kernel: OnceLock<Arc<dyn KernelCache>>,
+    pub(super) above: OnceLock<Arc<dyn NameCache>>,
     /// No other mount was connected when the leader was heard last.
     pub(super) is_alone: AtomicBool,
     /// The leader did not answer a request for a write lease in time, and has not been heard since.
@@ -91,24 +87,27 @@ impl Leases {
 
     pub(super) fn changed(
         &self,
-        now_ms: u64,
         asked: Asked,
         op: &NamespaceOp,
         answer: Option<Changed<'_>>,
         is_held: impl Fn(InodeId) -> bool,
     ) {
-        let mut inner = self.inner.lock();
-        inner.cache.changed(asked, op, answer, is_held);
-        inner.shown.changed_here(now_ms, op);
+        self.inner.lock().cache.changed(asked, op, answer, is_held);
+        if let Some(above) = self.above.get() {
+            above.changed_here(op);
+        }
     }
 
     /// This mount has changed something that it holds, without the leader.
-    pub(super) fn changed_here(&self, now_ms: u64, op: &NamespaceOp) {
+    pub(super) fn changed_here(&self, op: &NamespaceOp) {
         let mut inner = self.inner.lock();
         op.parents()
             .chain(op.subject())
             .for_each(|inode| inner.cache.forget(inode));
-        inner.shown.changed_here(now_ms, op);
+        drop(inner);
+        if let Some(above) = self.above.get() {
+            above.changed_here(op);
+        }
     }
 
     /// Drops what is cached of inodes that this mount holds from now on.
@@ -122,12 +121,14 @@ impl Leases {
     /// This mount no longer holds these inodes. Answers that are on their way may be older than its
     /// last changes of them.
     pub(super) fn released(&self, inodes: &BTreeSet<InodeId>) {
-        self.answers_have_arrived();
         let mut inner = self.inner.lock();
         for &inode in inodes {
             inner.cache.forget(inode);
         }
-        inner.shown.released(inodes);
+        drop(inner);
+        if let Some(above) = self.above.get() {
+            above.released(inodes);
+        }
     }
 
     /// Drops everything, as when the session was lost.
@@ -136,23 +137,5 @@ impl Leases {
         inner.cache.clear();
         inner.writes = WriteLeases::default();
         inner.joining = None;
-    }
-
-    /// What the kernel may have of these inodes, which have changed. The mount answers differently
-    /// now.
-    pub(super) fn outdated(&self, now_ms: u64, inodes: &[InodeId]) -> Outdated {
-        self.answers_have_arrived();
-        self.inner.lock().shown.changed(now_ms, inodes)
-    }
-
-    /// Everything that the kernel may have.
-    pub(super) fn all_shown(&self, now_ms: u64) -> Outdated {
-        self.answers_have_arrived();
-        self.inner.lock().shown.all(now_ms)
-    }
-
-    /// Waits for the answers that are on their way to the kernel.
-    fn answers_have_arrived(&self) {
-        drop(self.replies.write());
     }
 }

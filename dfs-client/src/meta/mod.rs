@@ -1,4 +1,4 @@
-//! The client's side of the metadata group: finding its leader, and keeping one session with it.
+//! One session with the metadata group, and the rights under which it acts alone.
 
 mod ahead;
 mod buffers;
@@ -10,24 +10,18 @@ mod held;
 #[cfg(test)]
 mod held_tests;
 mod holding;
-pub(crate) mod leader;
 mod leases;
+mod name_cache;
 mod opens;
 mod reason;
 pub(crate) mod refusals;
 mod requests;
 mod returning;
-mod search;
 mod sequence;
 mod session;
-mod showing;
-mod statahead;
 mod writing;
 
 pub(crate) use buffers::Buffers;
-pub(crate) use leader::Leader;
-pub use showing::Showing;
+pub(crate) use name_cache::NameCache;
 
-pub(crate) use reason::{mismatch, unexpected};
-pub(crate) use search::LeaderSearch;
 pub(crate) use session::{Introduction, LOCKS_RECALLED, SYSTEM, Session};

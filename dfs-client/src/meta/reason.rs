@@ -1,23 +1,12 @@
 //! Why the metadata group does not do what this mount asks for.
 
-use dfs_common::{Error, ErrorCode, InodeId, NodeName, SessionId};
+use dfs_common::{ErrorCode, InodeId, SessionId};
 
 use super::opens::MAX_OPEN_INODES;
 
 /// `what` is the change or the request that fails.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Reason {
-    #[error("the configuration names no metadata server; add [[meta]] sections to it")]
-    NoServer,
-    #[error("{0} is not the leader")]
-    NotLeader(NodeName),
-    #[error("{what}: no leader of the metadata group answered in time; last: {cause}")]
-    NoLeader { what: String, cause: String },
-    #[error("a metadata server sent an unexpected answer to {0}; do all programs have the same version?")]
-    Unexpected(&'static str),
-    #[error("a metadata server sent an unexpected answer; do all programs have the same version?")]
-    Mismatch,
-
     #[error(
         "the metadata group has not answered this mount for {silent_s} s, so session {session} may have ended and what it \
          had open may be gone"
@@ -55,17 +44,13 @@ pub(super) enum Reason {
 impl dfs_common::Reason for Reason {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::NoServer => ErrorCode::InvalidArgument,
-            Self::NotLeader(_) => ErrorCode::NotLeader,
-            Self::Unexpected(_) | Self::Mismatch => ErrorCode::BadMessage,
             Self::Silent { .. } | Self::Expired { .. } | Self::SessionOver | Self::MadeBefore => {
                 ErrorCode::SessionExpired
             }
             Self::Closing => ErrorCode::Cancelled,
             Self::HoldOver(_) | Self::AlreadyWanted => ErrorCode::HoldLost,
             Self::TooManyOpen(_) => ErrorCode::Overloaded,
-            Self::NoLeader { .. }
-            | Self::NotRenewed(_)
+            Self::NotRenewed(_)
             | Self::NoLeases
             | Self::LeaseKept(_)
             | Self::TooManyUnanswered
@@ -73,14 +58,4 @@ impl dfs_common::Reason for Reason {
             | Self::NotTaken => ErrorCode::Timeout,
         }
     }
-}
-
-/// The error for an answer that does not fit what was asked.
-pub(crate) fn unexpected(to: &'static str) -> Error {
-    Reason::Unexpected(to).into()
-}
-
-/// Like [`unexpected`], where the caller's error says what was asked.
-pub(crate) fn mismatch() -> Error {
-    Reason::Mismatch.into()
 }

@@ -20,19 +20,19 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::Caller;
 use dfs_common::{Error, Hold, HoldEpoch, InodeId, Result, SequenceNumber, SessionId};
+use dfs_lease::Prefetcher;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, RwLock, watch};
 use tokio::time::Instant;
 
 use super::ahead::Ahead;
-use super::leader::Leader;
 use super::leases::Leases;
 use super::opens::OpenSet;
 use super::reason::Reason;
 use super::refusals::ReportedUpTo;
-use super::statahead::Statahead;
 use crate::clock::FileClock;
 use crate::keys::Keys;
+use crate::leader::Leader;
 use crate::routing::RoutingCache;
 
 pub(crate) use life::Introduction;
@@ -67,7 +67,8 @@ pub(crate) struct Session {
     /// Held by a report, and by creations of files without a name; see [`Session::create_unnamed`].
     reports: RwLock<()>,
     pub(super) leases: Leases,
-    statahead: Mutex<Statahead>,
+    /// Always locked before `Leases::inner`.
+    pub(crate) prefetcher: Mutex<Prefetcher>,
     /// Ticks when a keep-alive is answered.
     heard: watch::Sender<u64>,
     /// See [`Session::was_evicted`].
@@ -125,7 +126,7 @@ impl Session {
             reporting: watch::Sender::new(false),
             reports: RwLock::default(),
             leases: Leases::default(),
-            statahead: Mutex::default(),
+            prefetcher: Mutex::default(),
             heard: watch::Sender::new(0),
             evicted: AtomicU64::new(0),
         }))

@@ -15,8 +15,9 @@ use tokio::time::Instant;
 
 use super::buffers::Buffers;
 use super::leases::{Inner, Joining, Leases};
-use super::reason::{Reason, unexpected};
+use super::reason::Reason;
 use super::session::Session;
+use crate::leader::unexpected;
 
 /// The longest pause before a write lease is requested again, if the leader wants to begin another
 /// run of leases first.

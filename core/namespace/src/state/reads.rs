@@ -112,9 +112,8 @@ impl<S: Store> State<S> {
     /// Unlinked files after `after`, in order of inodes, at most `limit`.
     pub fn orphans(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<Orphan>, StoreError> {
         let _cache = self.cache.read();
-        let from = keys::orphan(after.map_or(InodeId(0), InodeId::next));
-        let rows = self.store.scan(&from, &keys::orphan(InodeId(u64::MAX)), limit)?;
-        rows.into_iter()
+        self.orphan_rows(after, limit)?
+            .into_iter()
             .map(|(key, value)| {
                 let row: OrphanRow = store::decode(&key, &value)?;
                 let broken = || StoreError::Broken("an orphan's row has no file".into());
@@ -134,5 +133,21 @@ impl<S: Store> State<S> {
                 })
             })
             .collect()
+    }
+
+    /// The numbers of [`Self::orphans`], which cost no read of their inodes.
+    pub fn orphan_numbers(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<InodeId>, StoreError> {
+        let _cache = self.cache.read();
+        let rows = self.orphan_rows(after, limit)?;
+        Ok(rows
+            .iter()
+            .filter_map(|(key, _)| keys::first_id(key))
+            .map(InodeId)
+            .collect())
+    }
+
+    fn orphan_rows(&self, after: Option<InodeId>, limit: usize) -> Result<Vec<store::Row>, StoreError> {
+        let from = keys::orphan(after.map_or(InodeId(0), InodeId::next));
+        self.store.scan(&from, &keys::orphan(InodeId(u64::MAX)), limit)
     }
 }

@@ -11,9 +11,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{Ahead, Entry, PAUSE, REPORT_DEADLINE};
+use crate::leader::unexpected;
 use crate::meta::describe::describe;
 use crate::meta::held;
-use crate::meta::reason::{Reason, unexpected};
+use crate::meta::reason::Reason;
 use crate::meta::session::Session;
 
 /// How long a change that nobody waits for stays in the queue, so that later ones can join its

@@ -6,16 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dfs_common::wire::hold::{HELD_TOGETHER, HeldDirectory};
-use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode};
-use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result, ValidName};
+use dfs_common::wire::hold::HeldDirectory;
+use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode};
+use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result};
 
-use super::directory::{Existing, Known, Missing, OTHERS_MIN, Request, Target};
+use super::directory::{Existing, Known, Missing, Target};
 use super::overlaps::Scope;
 use super::{Held, Place, Ticket, is_usable};
 
 impl Held {
-    pub(crate) fn missing(&self, op: &NamespaceOp) -> Option<Missing> {
+    /// `edited` is the name of the file whose attributes `op` sets, if its hold is wanted.
+    pub(crate) fn missing(&self, op: &NamespaceOp, edited: Option<Place<'_>>) -> Option<Missing> {
         let needs_file = match op {
             NamespaceOp::Create { .. } | NamespaceOp::Mkdir { .. } | NamespaceOp::Symlink { .. } => false,
             NamespaceOp::Unlink { .. }
@@ -27,35 +28,17 @@ impl Held {
             } => true,
             _ => return None,
         };
-        let edited = self.places.edited_next(op);
-        let edited = edited.filter(|(inode, _)| !self.inodes.contains_key(inode));
-        op.names()
-            .chain(edited.map(|(_, place)| place))
-            .find_map(|(directory, name)| {
-                let is_held = self.inodes.contains_key(&directory);
-                let is_known = match self.find((directory, name)) {
-                    Ok(found) => found.is_none_or(|inode| self.inodes.contains_key(&inode)),
-                    Err(_) => false,
-                };
-                if is_held && (is_known || !needs_file) {
-                    return None;
-                }
-                let existing = self.existing.get(&directory).filter(|_| is_held);
-                let others = existing.map_or(Some(OTHERS_MIN), |existing| existing.others(op));
-                let file = match others {
-                    Some(others) if needs_file => Some((name.clone(), others)),
-                    None if is_held => return None,
-                    _ => None,
-                };
-                Some(Missing { directory, file })
+        op.names().chain(edited).find_map(|(directory, name)| {
+            let is_held = self.inodes.contains_key(&directory);
+            let is_known = match self.find((directory, name)) {
+                Ok(found) => found.is_none_or(|inode| self.inodes.contains_key(&inode)),
+                Err(_) => false,
+            };
+            (!is_held || (needs_file && !is_known)).then(|| Missing {
+                directory,
+                file: needs_file.then(|| name.clone()),
             })
-    }
-
-    /// A program has found this inode under this name.
-    pub(crate) fn found(&mut self, place: Place<'_>, attributes: &Attributes) {
-        if attributes.kind != FileKind::Directory && !self.holds_data(attributes.inode) {
-            self.places.found(place, attributes.inode);
-        }
+        })
     }
 
     /// To be called before existing inodes are asked for.
@@ -77,26 +60,11 @@ impl Held {
         self.existing.contains_key(&inode) || self.names_only.contains(&inode)
     }
 
-    /// A change in this directory was sent.
-    pub(super) fn note_sent(&mut self, directory: InodeId) {
-        if let Some(existing) = self.existing.get_mut(&directory) {
-            existing.sent = existing.sent.saturating_add(1);
-            existing.round_trips += 1;
-        }
-    }
-
     /// Whether this mount holds the data of a file too. Other mounts may have written to a file
     /// that existed before, and not reported that to the group yet, so writes to it need a write
     /// lease.
     pub(crate) fn holds_data(&self, inode: InodeId) -> bool {
         self.inodes.contains_key(&inode) && !self.names_only.contains(&inode)
-    }
-
-    /// A held file in this directory was changed here.
-    pub(super) fn note_used(&mut self, directory: InodeId) {
-        if let Some(existing) = self.existing.get_mut(&directory) {
-            existing.used = existing.used.saturating_add(1);
-        }
     }
 
     /// Whether a change that concerns this inode was sent and is not answered yet.
@@ -106,18 +74,13 @@ impl Held {
 
     /// Takes in the answer to a request for existing inodes, which was announced with
     /// [`Held::sending`]. Returns whether anything is held now that was not before.
-    pub(crate) fn hold_existing(
-        &mut self,
-        (epoch, ticket): (HoldEpoch, Ticket),
-        missing: &Missing,
-        found: HeldDirectory,
-    ) -> bool {
-        let holds_more = self.epoch == Some(epoch) && self.take_in(ticket, missing, found);
+    pub(crate) fn hold_existing(&mut self, (epoch, ticket): (HoldEpoch, Ticket), found: HeldDirectory) -> bool {
+        let holds_more = self.epoch == Some(epoch) && self.take_in(ticket, found);
         self.answered((epoch, ticket), None);
         holds_more
     }
 
-    fn take_in(&mut self, ticket: Ticket, missing: &Missing, found: HeldDirectory) -> bool {
+    fn take_in(&mut self, ticket: Ticket, found: HeldDirectory) -> bool {
         let directory = found.directory.inode;
         let is_new = !self.inodes.contains_key(&directory);
         if is_new {
@@ -131,7 +94,7 @@ impl Held {
             self.inodes.insert(directory, found.directory);
         }
         let mut files: BTreeMap<InodeId, Attributes> = found.files.into_iter().map(|file| (file.inode, file)).collect();
-        let mut together = 0;
+        let mut holds_more = is_new;
         for (name, inode) in &found.names {
             let place = (directory, name);
             let is_same = self.find(place).map_or(true, |found| found == Some(*inode));
@@ -145,29 +108,19 @@ impl Held {
                 self.forget(*inode);
                 self.names_only.insert(*inode);
                 self.add(place, file, found.list);
-                together += 1;
+                holds_more = true;
             }
         }
         let since = self.unknown;
-        let is_held = |(name, _): &(ValidName, u32)| self.child(directory, name).is_some();
-        let request = if missing.file.as_ref().is_none_or(is_held) {
-            Request::Useful
-        } else {
-            Request::InVain
-        };
         // A rename of this mount that overlaps with the request may have moved the directory.
         let parent = Some(found.parent).filter(|&parent| self.is_untouched(ticket, &Scope::Children(parent)));
-        let is_small = self.is_small(directory);
+
         let existing = self
             .existing
             .entry(directory)
             .or_insert_with(|| Existing::new(None, since));
         existing.parent = parent.or(existing.parent);
-        if let Some((_, others)) = &missing.file {
-            existing.asked(together, request);
-            existing.has_all = is_small && *others as usize >= HELD_TOGETHER - 1;
-        }
-        is_new || together > 0
+        holds_more
     }
 
     /// Drops the directories to which a name in this change may lead. The table has the names of
@@ -210,7 +163,6 @@ impl Held {
     fn begin_names(&mut self, found: &HeldDirectory) {
         let directory = found.directory.inode;
         let before = self.names.get(&directory).cloned().unwrap_or_default();
-        let round_trips = self.existing.get(&directory).map_or(0, |old| old.round_trips);
         self.drop_names(directory);
         for (name, inode) in &before {
             if self.inodes.contains_key(inode) || self.away.contains(inode) {
@@ -222,9 +174,7 @@ impl Held {
         }
         self.unknown += 1;
         let absent = (!found.is_complete).then(BTreeSet::new);
-        let mut existing = Existing::new(absent, self.unknown);
-        existing.round_trips = round_trips;
-        self.existing.insert(directory, existing);
+        self.existing.insert(directory, Existing::new(absent, self.unknown));
     }
 
     pub(super) fn is_untouched(&self, since: Ticket, scope: &Scope) -> bool {
@@ -320,9 +270,6 @@ impl Held {
         if existing.is_none_or(|existing| existing.since > asked) || !self.is_unknown(read) {
             return;
         }
-        self.existing
-            .entry(*parent)
-            .and_modify(|existing| existing.round_trips += 1);
         match answer {
             Ok(NamespaceAnswer::Attributes(attributes)) => self.insert_name(place, attributes.inode),
             Err(error) if error.code == ErrorCode::NotFound => self.note_absent(place),

@@ -1,5 +1,4 @@
-//! Gets all names of a large held directory once questions about single names have cost enough.
-//! Programs may then change its files in any order.
+//! Takes in all names of a large held directory. Programs may then change its files in any order.
 //!
 //! Invariant: a listing is taken in only if the directory's change counter has not moved since
 //! before the listing was asked for. Such a question waits for all changes that are queued.
@@ -7,16 +6,12 @@
 use std::ops::Bound;
 
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
-use dfs_common::wire::hold::HELD_TOGETHER;
 use dfs_common::{HoldEpoch, InodeId, ValidName};
 
 use super::Held;
 
 /// A larger directory would take too much of the table.
 const ENTRIES_MAX: u64 = 1 << 14;
-
-/// A round trip costs about as much as listing and holding this many entries.
-const ENTRIES_PER_ROUND_TRIP: u64 = 64;
 
 /// A held directory at the moment before its names are asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,23 +26,10 @@ impl Held {
         Some(self.inodes.get(&directory)?.length_bytes / DIRECTORY_ENTRY_BYTES)
     }
 
-    /// Whether one request can hold all files of this held directory.
-    pub(super) fn is_small(&self, directory: InodeId) -> bool {
-        let fits = |entries| entries <= HELD_TOGETHER as u64;
-        self.count_entries(directory).is_some_and(fits) && self.is_complete(directory)
-    }
-
-    /// `Some` if it is time to ask for all names of this directory.
-    pub(crate) fn begin_listing(&mut self, directory: InodeId) -> Option<Unlisted> {
-        let entries = self.count_entries(directory)?;
-        let unlisted = self.unlisted(directory)?;
-        let existing = self.existing.get_mut(&directory)?;
-        if existing.absent.is_none() || entries > ENTRIES_MAX || existing.round_trips < entries / ENTRIES_PER_ROUND_TRIP
-        {
-            return None;
-        }
-        existing.round_trips = 0;
-        Some(unlisted)
+    /// `Some` if the table lacks names of this directory, and has room for them.
+    pub(crate) fn begin_listing(&self, directory: InodeId) -> Option<Unlisted> {
+        let is_wanted = !self.is_complete(directory) && self.count_entries(directory)? <= ENTRIES_MAX;
+        self.unlisted(directory).filter(|_| is_wanted)
     }
 
     fn unlisted(&self, directory: InodeId) -> Option<Unlisted> {

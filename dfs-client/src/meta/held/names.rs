@@ -27,7 +27,6 @@ impl Held {
         check_unlink(self.held(inode)?.kind)?;
         count_entries(self.held_mut(place.0)?, -1, setting.now);
         self.remove_name(place);
-        self.note_used(place.0);
         let nlink = self.drop_link(setting, inode)?;
         Ok(Foreseen::new(setting, NamespaceChange::Removed { inode, nlink }, None))
     }
@@ -40,7 +39,6 @@ impl Held {
         count_entries(directory, -1, setting.now);
         directory.nlink -= 1;
         self.remove_name(place);
-        self.note_used(place.0);
         let nlink = self.drop_link(setting, inode)?;
         Ok(Foreseen::new(setting, NamespaceChange::Removed { inode, nlink }, None))
     }
@@ -109,7 +107,6 @@ impl Held {
         count_entries(new_directory, i64::from(target.is_none()), setting.now);
         new_directory.nlink -= u32::from(replaces_directory);
         self.remove_name(from);
-        self.note_used(from.0);
         self.insert_name(to, inode);
         self.outdate_answers(inode);
         touch(self.held_mut(inode)?, setting.now);

@@ -33,9 +33,6 @@ impl Held {
             self.names_count -= before - names.len();
             !names.is_empty()
         });
-        for existing in self.existing.values_mut() {
-            existing.has_all = false;
-        }
         Departed {
             epoch: self.epoch,
             inodes: Vec::new(),

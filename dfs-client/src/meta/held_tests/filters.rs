@@ -25,7 +25,8 @@ impl World {
     /// Holds the directory without any of its names.
     fn hold_large(&mut self, directory: InodeId) {
         let (session, epoch) = (self.mount, self.held.epoch().unwrap());
-        let (missing, ticket) = (self.held.missing(&mkdir(directory, 0)).unwrap(), self.held.sending());
+        assert!(self.held.missing(&mkdir(directory, 0), None).is_some());
+        let ticket = self.held.sending();
         let (hold, files) = (dfs_common::Hold { session, epoch }, Vec::new());
         let Done::Held(mut held) = self.submit(CommandKind::Hold { hold, directory, files }) else {
             panic!("no answer to a request for a hold");
@@ -38,7 +39,7 @@ impl World {
             list: dfs_common::wire::hold::ListGrant::NoList,
             files: Vec::new(),
         };
-        assert!(self.held.hold_existing((epoch, ticket), &missing, found));
+        assert!(self.held.hold_existing((epoch, ticket), found));
     }
 }
 

@@ -85,8 +85,8 @@ fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
         list: ListGrant::NoList,
         files: Vec::new(),
     };
-    let missing = held.missing(&mkdir(directory)).unwrap();
-    assert!(held.hold_existing((epoch, ticket), &missing, found));
+    assert!(held.missing(&mkdir(directory), None).is_some());
+    assert!(held.hold_existing((epoch, ticket), found));
     // Its name is looked up only once.
     let (parent, answer) = (TOP, Ok(NamespaceAnswer::Attributes(attributes)));
     let lookup = NamespaceRead::Lookup { parent, name: name(0) };

@@ -11,7 +11,7 @@ use dfs_common::{Capability, InodeId, MappedHost, Result, VolumeId};
 use tokio::time::Instant;
 
 use super::Session;
-use crate::meta::reason::unexpected;
+use crate::leader::unexpected;
 
 impl Session {
     /// A capability for the data of a file. Only the mounts of users need them.

@@ -16,10 +16,11 @@ use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::{LOCKS_RECALLED, SYSTEM, Session, Turn};
+use crate::leader::Answer;
+use crate::leader::unexpected;
 use crate::meta::ahead::{End, Leaving, Terms};
 use crate::meta::describe::describe;
-use crate::meta::leader::Answer;
-use crate::meta::reason::{Reason, unexpected};
+use crate::meta::reason::Reason;
 
 /// How long a creation may delay the next report of open inodes: far less than the session's lease.
 const REPORT_WAITS: Duration = Duration::from_secs(10);
@@ -112,7 +113,7 @@ impl Session {
                 if let Some(outcome) = self.ahead.change(self, caller, &op, &terms, deadline).await {
                     // The cached attributes are older than this change.
                     if outcome.is_ok() {
-                        self.leases.changed_here(self.now_ms(), &op);
+                        self.leases.changed_here(&op);
                     }
                     return outcome;
                 }

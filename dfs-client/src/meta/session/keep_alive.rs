@@ -13,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::Session;
 use super::life::open_session;
-use crate::meta::reason::{Reason, unexpected};
+use crate::leader::unexpected;
+use crate::meta::reason::Reason;
 
 /// How long anything waits for a report of open files. A recall waits too, so this is well below
 /// the lease.
@@ -31,7 +32,7 @@ impl Session {
         };
         let until = Instant::now() + REPORT_PATIENCE;
         let mut heard = self.heard.subscribe();
-        while self.leases.kernel.get().is_some() && is_unreported() {
+        while self.leases.above.get().is_some() && is_unreported() {
             self.expired.notify_one();
             if tokio::time::timeout_at(until, heard.changed()).await.is_err() {
                 return;

@@ -13,8 +13,8 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::clock::FileClock;
-use crate::meta::leader::Leader;
-use crate::meta::reason::unexpected;
+use crate::leader::Leader;
+use crate::leader::unexpected;
 use crate::meta::sequence::SequenceWindow;
 
 /// How this mount introduces itself.

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, Result, SessionId, ValidName};
+use dfs_common::wire::namespace::{ListedName, NamespaceAnswer, NamespaceRead};
+use dfs_common::{ErrorCode, InodeId, Result, SessionId};
 use dfs_lease::Page;
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::Session;
-use crate::meta::reason::unexpected;
+use crate::leader::unexpected;
 
 /// Whether questions are sent before the changes that are queued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,17 +90,14 @@ impl Session {
         let [NamespaceRead::Lookup { parent, name }] = reads else {
             return None;
         };
-        let mut next = self.statahead.lock().looks_at(*parent, name);
-        // The files of a held directory arrive with the holds on them.
-        if self.ahead.is_held(*parent) || self.ahead.is_paused() || !self.leases.is_on() {
+        if self.ahead.is_paused() {
             return None;
         }
-        if next.is_empty() {
-            return self.leases.inner.lock().cache.siblings(*parent);
-        }
-        next.retain(|(_, inode)| !self.ahead.is_held(*inode));
-        let names: Vec<_> = next.into_iter().map(|(name, _)| name).collect();
-        (!names.is_empty()).then_some(NamespaceRead::ReadEntries { inode: *parent, names })
+        let (mut prefetcher, leases) = (self.prefetcher.lock(), self.leases.inner.lock());
+        let is_held = |inode| self.ahead.is_held(inode);
+        prefetcher
+            .along_with((*parent, name), &leases.cache, is_held)
+            .filter(|_| leases.cache.is_on())
     }
 
     /// The names in a directory after `cookie`, and whether there are no more.
@@ -118,36 +115,14 @@ impl Session {
             NamespaceAnswer::Names { names, end } => {
                 let page = Page {
                     cookie,
-                    names: names.iter().map(|entry| (&entry.name, entry.inode)),
+                    names: names.iter().map(|entry| (&entry.name, entry.inode, entry.kind)),
                     is_last: end,
                 };
-                self.listed(inode, page);
+                self.prefetcher.lock().listed(inode, page);
                 Ok((names, end))
             }
             _ => Err(unexpected("a read")),
         }
-    }
-
-    /// A program has read these names.
-    pub(crate) fn listed<'a>(&self, directory: InodeId, page: Page<impl Iterator<Item = (&'a ValidName, InodeId)>>) {
-        self.statahead.lock().listed(directory, page);
-    }
-
-    /// A program has found these inodes under these names.
-    pub(crate) fn found<'a>(
-        &self,
-        directory: InodeId,
-        entries: impl IntoIterator<Item = (&'a ValidName, &'a Attributes)>,
-    ) {
-        let held = &mut self.ahead.inner.lock().held;
-        for (name, attributes) in entries {
-            held.found((directory, name), attributes);
-        }
-    }
-
-    /// The files after this one that a program will probably change next.
-    pub(in crate::meta) fn next_by_inode(&self, directory: InodeId, name: &ValidName, most: u32) -> Vec<ValidName> {
-        self.statahead.lock().next_by_inode(directory, name, most as usize)
     }
 
     /// Returns the answers to the first `asked` questions, and caches the others too. `None`: the
@@ -187,6 +162,9 @@ impl Session {
                     if is_outdated(&answers[..wanted]) {
                         return Ok(None);
                     }
+                    self.prefetcher
+                        .lock()
+                        .answered(reads, &answers, &self.leases.inner.lock().cache);
                     if is_outdated(&answers[wanted..]) {
                         answers.truncate(wanted);
                     }

@@ -36,8 +36,7 @@ pub fn from_environment(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
 }
 
-/// How many seeds a search tries. An unoptimised build is twenty times slower and tries a few; the
-/// gate runs the searches in both.
+/// How many seeds a search tries. An unoptimised build is twenty times slower and tries a few.
 pub const fn seeds(optimised: u64) -> u64 {
     if cfg!(debug_assertions) {
         optimised.div_ceil(100)

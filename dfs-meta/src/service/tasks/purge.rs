@@ -157,8 +157,8 @@ fn scan(state: &Applied, after: Option<InodeId>) -> Result<Vec<InodeId>> {
     const PAGE: usize = 256;
     let mut inodes = Vec::new();
     loop {
-        let page = state.orphans(inodes.last().copied().or(after), PAGE.min(SCAN_MAX - inodes.len()))?;
-        inodes.extend(page.iter().map(|orphan| orphan.inode));
+        let page = state.orphan_numbers(inodes.last().copied().or(after), PAGE.min(SCAN_MAX - inodes.len()))?;
+        inodes.extend(&page);
         if page.len() < PAGE {
             return Ok(inodes);
         }

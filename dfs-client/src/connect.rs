@@ -11,11 +11,13 @@ use dfs_tasks::{keep, panic_if_requested};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{Client, Shared, WeakClient};
 use crate::chunks::Chunks;
+use crate::client::{Client, Shared};
 use crate::conflicts::watch::keep_both;
+use crate::kernel::Kernel;
 use crate::keys::Keys;
-use crate::meta::{Introduction, Leader, LeaderSearch, Session};
+use crate::leader::{Leader, LeaderSearch};
+use crate::meta::{Introduction, Session};
 use crate::mount::{Bounds, Mount};
 use crate::network::{ClientNetwork, Transport, bind};
 use crate::options::ClientOptions;
@@ -106,20 +108,25 @@ impl Client {
             (options.in_flight_bytes, options.read_ahead_bytes, options.kept_bytes),
         ));
         let stop = CancellationToken::new();
-        start_tasks(&mount, &routing, &leader, &stop);
-        let client = Self {
-            shared: Arc::new(Shared {
-                identity: (cluster, options.token),
-                mount,
-                leader,
-                network,
-                syncs_names: options.syncs_names,
-                stopped: stop.clone(),
-                stop: stop.clone().drop_guard(),
-            }),
+        let kernel = Arc::new(Kernel::new(Arc::clone(&leader)));
+        let tended = Tended {
+            mount: Arc::clone(&mount),
+            kernel: Arc::clone(&kernel),
+            routing,
+            leader: Arc::clone(&leader),
         };
+        start_tasks(&tended, &stop);
+        let client = Self::new(Shared {
+            identity: (cluster, options.token),
+            kernel,
+            mount,
+            leader,
+            network,
+            syncs_names: options.syncs_names,
+            stop: stop.clone(),
+        });
         if options.keeps_both {
-            let weak = WeakClient(Arc::downgrade(&client.shared));
+            let weak = client.downgrade();
             let until = stop.clone();
             keep("keep-both", stop, move || {
                 keep_both(weak.clone(), options.label.clone(), until.clone())
@@ -131,13 +138,9 @@ impl Client {
 
 /// Starts the background tasks, which run until `stop`. Their state lies in the structures that
 /// they share, so that a task which panics can be started again.
-fn start_tasks(mount: &Arc<Mount>, routing: &Arc<RoutingCache>, leader: &Arc<Leader>, stop: &CancellationToken) {
+fn start_tasks(tended: &Tended, stop: &CancellationToken) {
     let task = |name, work: fn(Tended, CancellationToken) -> BoxFuture<'static, ()>| {
-        let tended = Tended {
-            mount: Arc::clone(mount),
-            routing: Arc::clone(routing),
-            leader: Arc::clone(leader),
-        };
+        let tended = tended.clone();
         let until = stop.clone();
         keep(name, stop.clone(), move || work(tended.clone(), until.clone()));
     };
@@ -153,7 +156,9 @@ fn start_tasks(mount: &Arc<Mount>, routing: &Arc<RoutingCache>, leader: &Arc<Lea
     task("leases", |all, stop| {
         Box::pin(Arc::clone(&all.mount.session).keep_leases(all.mount, stop))
     });
-    task("rechecks", |all, stop| Box::pin(all.mount.keep_rechecking(stop)));
+    task("rechecks", |all, stop| {
+        Box::pin(all.kernel.keep_rechecking(all.mount, stop))
+    });
     task("routing", |all, stop| Box::pin(all.routing.watch(all.leader, stop)));
     task("tend", |all, stop| Box::pin(tend(all.mount, stop)));
     task("locks", |all, stop| Box::pin(all.mount.keep_locks(stop)));
@@ -163,6 +168,7 @@ fn start_tasks(mount: &Arc<Mount>, routing: &Arc<RoutingCache>, leader: &Arc<Lea
 #[derive(Clone)]
 struct Tended {
     mount: Arc<Mount>,
+    kernel: Arc<Kernel>,
     routing: Arc<RoutingCache>,
     leader: Arc<Leader>,
 }

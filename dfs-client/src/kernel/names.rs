@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use dfs_common::wire::namespace::{Attributes, NamespaceRead};
+use dfs_common::wire::namespace::{Attributes, NamespaceOp};
 use dfs_common::{InodeId, Place, ValidName};
-use dfs_lease::{Name, NamespaceCache, Outdated};
-use parking_lot::RwLockReadGuard;
+use dfs_lease::{Name, Outdated, Shown};
+use dfs_net::BoxFuture;
+use parking_lot::{MutexGuard, RwLockReadGuard};
 
-use super::ahead::Own;
-use super::session::Session;
-use crate::kernel::KernelCache;
+use super::cache::KernelCache;
+use super::state::Kernel;
+use crate::meta::{NameCache, Session};
 
 /// How long the kernel may keep a brief answer. After that it asks this process again, which
 /// usually needs no request to the leader.
@@ -33,6 +33,7 @@ enum Answer {
 
 /// Answers on their way to the kernel. They must be sent before this is dropped.
 pub struct Showing<'a> {
+    kernel: &'a Kernel,
     session: &'a Session,
     answers: Vec<Answer>,
     _replies: RwLockReadGuard<'a, ()>,
@@ -49,66 +50,38 @@ impl std::fmt::Debug for Showing<'_> {
 impl Showing<'_> {
     /// How long the kernel may keep these attributes, and the name that led to them.
     pub fn may_keep(&mut self, name: Option<(InodeId, &ValidName)>, attributes: &Attributes) -> Duration {
-        let (session, inode) = (self.session, attributes.inode);
-        self.may(inode, name, |cache| {
-            let is_current = match session.ahead.attributes(session.now_ms(), inode) {
-                Some(held) => held.change == attributes.change,
-                None => cache.vouches(attributes),
-            };
-            let child = |(parent, name)| {
-                let held = session.ahead.child(session.now_ms(), parent, name);
-                held.or_else(|| cache.child(parent, name))
-            };
-            is_current && name.is_none_or(|place| child(place) == Some(inode))
-        })
+        self.may(attributes.inode, name, self.session.vouches_for_ms(name, attributes))
     }
 
     /// How long the kernel may remember that a name does not exist. Beside other mounts it may not,
     /// since each name that they create in the directory would have to wait for that.
     pub fn may_keep_missing(&mut self, parent: InodeId, name: &ValidName) -> Duration {
-        let session = self.session;
-        if !session.is_alone() {
+        if !self.session.is_alone() {
             return Duration::ZERO;
         }
-        let lookup = NamespaceRead::Lookup {
-            parent,
-            name: name.clone(),
-        };
         // Any change of the directory may have created the name.
-        self.may(parent, Some((parent, name)), |cache| {
-            match session.ahead.read(session.now_ms(), &lookup) {
-                Some(own) => matches!(own, Own::Answer(Err(_))),
-                None => cache.lacks(parent, name),
-            }
-        })
+        self.may(
+            parent,
+            Some((parent, name)),
+            self.session.vouches_for_absence_ms((parent, name)),
+        )
     }
 
-    fn may(
-        &mut self,
-        inode: InodeId,
-        place: Option<Place<'_>>,
-        is_current: impl FnOnce(&NamespaceCache) -> bool,
-    ) -> Duration {
-        let (leases, ahead, now_ms) = (&self.session.leases, &self.session.ahead, self.session.now_ms());
+    fn may(&mut self, inode: InodeId, place: Option<Place<'_>>, vouched_ms: u64) -> Duration {
+        let left_ms = vouched_ms.saturating_sub(TICKS_MS);
+        if left_ms < BRIEF_MS {
+            return Duration::ZERO;
+        }
         let parent = place.map(|(parent, _)| parent);
-        let both = || parent.into_iter().chain([inode]);
-        if both().any(|inode| ahead.is_returning(inode)) {
-            return Duration::ZERO;
-        }
-        let mut until_ms = leases.until_ms();
-        if both().any(|inode| ahead.is_held(inode)) {
-            until_ms = until_ms.min(ahead.until_ms());
-        }
-        let left_ms = until_ms.saturating_sub(now_ms + TICKS_MS);
-        let inner = leases.inner.lock();
-        if left_ms < BRIEF_MS || !is_current(&inner.cache) {
-            return Duration::ZERO;
-        }
         let is_quiet = || {
-            leases.kernel.get().is_some_and(|kernel| kernel.can_expire_names())
-                && !both().any(|inode| inner.shown.is_busy(now_ms, inode))
+            let (now_ms, shown) = (self.kernel.now_ms(), self.kernel.shown.lock());
+            self.kernel.cache.get().is_some_and(|cache| cache.can_expire_names())
+                && !parent
+                    .into_iter()
+                    .chain([inode])
+                    .any(|inode| shown.is_busy(now_ms, inode))
         };
-        if !leases.is_alone.load(Ordering::Acquire) && !is_quiet() {
+        if !self.session.is_alone() && !is_quiet() {
             self.answers.push(Answer::Brief(inode, parent));
             return Duration::from_millis(BRIEF_MS);
         }
@@ -126,8 +99,8 @@ impl Drop for Showing<'_> {
         if self.answers.is_empty() {
             return;
         }
-        let now_ms = self.session.now_ms();
-        let shown = &mut self.session.leases.inner.lock().shown;
+        let now_ms = self.kernel.now_ms();
+        let mut shown = self.kernel.shown.lock();
         for answer in self.answers.drain(..) {
             match answer {
                 Answer::Brief(inode, parent) => shown.note_brief(now_ms, now_ms + BRIEF_MS + TICKS_MS, inode, parent),
@@ -139,42 +112,54 @@ impl Drop for Showing<'_> {
     }
 }
 
-impl Session {
-    /// From now on, this mount can make the kernel drop names, attributes and pages.
-    pub(crate) fn connect_kernel(&self, kernel: Arc<dyn KernelCache>) {
-        let _ = self.leases.kernel.set(kernel);
+impl NameCache for Kernel {
+    fn recalled(&self, inodes: &[InodeId]) {
+        self.shown.lock().recalled(self.now_ms(), inodes);
     }
 
-    /// The kernel that has cached answers of this mount.
-    pub(crate) fn kernel(&self) -> Option<Arc<dyn KernelCache>> {
-        self.leases.kernel.get().cloned()
+    fn changed_here(&self, op: &NamespaceOp) {
+        self.shown.lock().changed_here(self.now_ms(), op);
     }
 
+    fn released(&self, inodes: &BTreeSet<InodeId>) {
+        self.all_shown().released(inodes);
+    }
+
+    fn forget<'a>(&'a self, inodes: &'a [InodeId]) -> BoxFuture<'a, ()> {
+        let outdated = self.all_shown().changed(self.now_ms(), inodes);
+        Box::pin(self.outwait(outdated))
+    }
+
+    fn forget_all(&self) -> BoxFuture<'_, ()> {
+        let outdated = self.all_shown().all(self.now_ms());
+        Box::pin(self.outwait(outdated))
+    }
+}
+
+impl Kernel {
     /// To be called before an answer is sent that the kernel may keep.
-    pub(crate) fn showing(&self) -> Showing<'_> {
+    pub(crate) fn showing<'a>(self: &'a Arc<Self>, session: &'a Session) -> Showing<'a> {
+        session.cached_by(|| self.clone());
         Showing {
-            session: self,
+            kernel: self,
+            session,
             answers: Vec::new(),
-            _replies: self.leases.replies.read(),
+            _replies: self.replies.read(),
         }
     }
 
-    /// Waits until the kernel has dropped what it has of inodes that changed without its knowledge.
-    pub(crate) async fn forgotten_by_kernel(&self, inodes: &[InodeId]) {
-        self.outwait(self.leases.outdated(self.now_ms(), inodes)).await;
-    }
-
-    /// Waits until the kernel has forgotten everything.
-    pub(crate) async fn all_forgotten_by_kernel(&self) {
-        self.outwait(self.leases.all_shown(self.now_ms())).await;
+    /// Waits for the answers that are on their way to the kernel.
+    fn all_shown(&self) -> MutexGuard<'_, Shown> {
+        drop(self.replies.write());
+        self.shown.lock()
     }
 
     async fn outwait(&self, outdated: Outdated) {
         let (brief_until_ms, until_ms) = (outdated.brief_until_ms, forgotten_ms(&outdated));
-        match self.kernel().filter(|_| self.now_ms() < until_ms) {
+        match self.cache.get().filter(|_| self.now_ms() < until_ms) {
             // If the kernel takes longer than that, it has forgotten them by itself.
             Some(kernel) => tokio::select! {
-                () = self.drop_outdated(&kernel, outdated) => {}
+                () = self.drop_outdated(kernel, outdated) => {}
                 () = self.sleep_until_ms(until_ms) => {}
             },
             None => self.sleep_until_ms(until_ms).await,
@@ -195,11 +180,11 @@ impl Session {
         self.sleep_until_ms(arrived_ms).await;
         // Expiring a name waits for the call that is making its inode known to the kernel.
         let mut names = left.names;
-        names.extend(self.leases.inner.lock().shown.names_of(&left.attributes));
+        names.extend(self.shown.lock().names_of(&left.attributes));
         let mut expired = BTreeSet::new();
         loop {
             // A rename that was under way has ended by now, and may have moved one of them.
-            names = self.leases.inner.lock().shown.with_moves(names);
+            names = self.shown.lock().with_moves(names);
             let next: Vec<_> = names.difference(&expired).cloned().collect();
             if next.is_empty() {
                 break;

@@ -1,6 +1,9 @@
 //! Sends requests to the leader of the metadata group, until one is answered or the deadline has
 //! passed.
 
+mod reason;
+mod search;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,9 +15,10 @@ use dfs_net::group::{Hedged, hedge};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::reason::{Reason, mismatch};
-use super::search::LeaderSearch;
 use crate::network::ClientNetwork;
+use reason::Reason;
+pub(crate) use reason::{mismatch, unexpected};
+pub(crate) use search::LeaderSearch;
 
 /// How long one server may take before another is asked who leads. Longer than any healthy answer
 /// takes, and shorter than a person's patience.
@@ -37,7 +41,7 @@ const MAX_ATTEMPT: Duration = Duration::from_millis(5_600);
 
 /// Finds the leader and remembers it.
 pub(crate) struct Leader {
-    pub(super) network: ClientNetwork,
+    pub(crate) network: ClientNetwork,
     search: Mutex<LeaderSearch>,
     /// The server that has answered as the leader last, and when.
     heard: Mutex<Option<(MetaId, Instant)>>,
@@ -61,18 +65,18 @@ impl Leader {
     }
 
     /// See [`ClientNetwork::lease_now_ms`].
-    pub(super) fn lease_now_ms(&self) -> u64 {
+    pub(crate) fn lease_now_ms(&self) -> u64 {
         self.network.lease_now_ms()
     }
 
     /// The addresses of the metadata servers in the configuration.
-    pub(super) fn configured(&self) -> BTreeMap<MetaId, SocketAddr> {
+    pub(crate) fn configured(&self) -> BTreeMap<MetaId, SocketAddr> {
         self.search.lock().configured().clone()
     }
 
     /// For how long a request that renews a lease may wait at the leader. The lease counts from the
     /// request, and must last until the next answer, so the wait gives way to the round trips.
-    pub(super) fn wait_within(&self, usual: Duration) -> Duration {
+    pub(crate) fn wait_within(&self, usual: Duration) -> Duration {
         let server = self.search.lock().current();
         usual.saturating_sub(server.map_or(Duration::ZERO, |server| self.network.distance(server)))
     }

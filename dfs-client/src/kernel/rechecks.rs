@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::mappings::PATIENCE;
-use super::state::FileState;
+use super::state::Kernel;
+use crate::data::looking::PATIENCE;
 use crate::mount::Mount;
+use crate::mount::state::FileState;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -20,61 +21,59 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// changes.
 const BETWEEN_FILES: Duration = Duration::from_millis(2);
 
-impl Mount {
-    pub(crate) async fn keep_rechecking(self: Arc<Self>, stop: CancellationToken) {
+impl Kernel {
+    pub(crate) async fn keep_rechecking(self: Arc<Self>, mount: Arc<Mount>, stop: CancellationToken) {
         let work = async {
             loop {
                 tokio::time::sleep(INTERVAL).await;
-                let unleased = self.session.take_unleased().into_iter();
-                self.recheck_all(unleased.filter_map(|inode| self.open_file(inode)).collect())
+                let unleased = mount.session.take_unleased().into_iter();
+                self.recheck_all(&mount, unleased.filter_map(|inode| mount.open_file(inode)).collect())
                     .await;
             }
         };
         stop.run_until_cancelled(work).await;
     }
 
-    /// This mount has lost leases. Checks its open files at once, those with pages first.
-    pub(super) fn check_open_files(self: &Arc<Self>) {
-        self.lapses.fetch_add(1, Ordering::AcqRel);
-        let mut open: Vec<_> = self.files.lock().open.values().cloned().collect();
+    /// Checks the open files at once, those with pages first.
+    pub(super) fn recheck_open_files(self: Arc<Self>, mount: Arc<Mount>) {
+        let mut open: Vec<_> = mount.files.lock().open.values().cloned().collect();
         open.sort_by_cached_key(|file| {
             let inner = file.inner.lock();
             let watch = inner.watch();
             (watch.checked_as_of, !watch.has_pages())
         });
-        let mount = Arc::clone(self);
-        tokio::spawn(async move { mount.recheck_all(open).await });
+        tokio::spawn(async move { self.recheck_all(&mount, open).await });
     }
 
-    /// To be called when a lock was taken: its owner must not see older pages.
-    pub(crate) async fn catch_up(&self, file: &Arc<FileState>) {
+    pub(super) async fn recheck_if_doubtful(&self, mount: &Mount, file: &Arc<FileState>) {
         let (has_lapsed, has_pages) = {
             let inner = file.inner.lock();
             let watch = inner.watch();
             (
-                watch.checked_as_of != self.lapses.load(Ordering::Acquire),
+                watch.checked_as_of != mount.lapses.load(Ordering::Acquire),
                 watch.has_pages(),
             )
         };
-        let is_doubtful = has_pages && (!self.hears_of_changes(file) || Self::has_outdated_pages(file));
-        if (has_lapsed || is_doubtful || !self.session.has_leases()) && self.is_watched(file) {
-            self.recheck(file).await;
+        let is_doubtful = has_pages && (!mount.hears_of_changes(file) || Self::has_outdated_pages(file));
+        if (has_lapsed || is_doubtful || !mount.session.has_leases()) && self.is_watched(file.inode) {
+            self.recheck(mount, file).await;
         }
     }
 
-    async fn recheck_all(self: &Arc<Self>, files: Vec<Arc<FileState>>) {
-        let lapses = self.lapses.load(Ordering::Acquire);
-        for file in files.into_iter().filter(|file| self.is_watched(file)) {
+    async fn recheck_all(self: &Arc<Self>, mount: &Arc<Mount>, files: Vec<Arc<FileState>>) {
+        let lapses = mount.lapses.load(Ordering::Acquire);
+        for file in files.into_iter().filter(|file| self.is_watched(file.inode)) {
             // A later loss has a task of its own.
-            if self.lapses.load(Ordering::Acquire) != lapses {
+            if mount.lapses.load(Ordering::Acquire) != lapses {
                 return;
             }
-            let (mount, needs_request) = (Arc::clone(self), !self.hears_of_changes(&file));
-            let Some(file) = self.open_file(file.inode) else {
+            let needs_request = !mount.hears_of_changes(&file);
+            let Some(file) = mount.open_file(file.inode) else {
                 continue;
             };
+            let (kernel, mount) = (Arc::clone(self), Arc::clone(mount));
             // One file whose writer or chain is away must not hold up the others.
-            let check = tokio::spawn(async move { mount.recheck(&file).await });
+            let check = tokio::spawn(async move { kernel.recheck(&mount, &file).await });
             let _ = tokio::time::timeout(PATIENCE, check).await;
             if needs_request {
                 tokio::time::sleep(BETWEEN_FILES).await;
@@ -82,12 +81,12 @@ impl Mount {
         }
     }
 
-    async fn recheck(&self, file: &Arc<FileState>) {
-        let lapses = self.lapses.load(Ordering::Acquire);
-        if !self.hears_of_changes(file) {
-            let refreshed = self.refresh(file, self.deadline()).await;
-            if !self.hears_of_changes(file) {
-                self.session.note_unleased(&[file.inode]);
+    async fn recheck(&self, mount: &Mount, file: &Arc<FileState>) {
+        let lapses = mount.lapses.load(Ordering::Acquire);
+        if !mount.hears_of_changes(file) {
+            let refreshed = mount.refresh(file, mount.deadline()).await;
+            if !mount.hears_of_changes(file) {
+                mount.session.note_unleased(&[file.inode]);
             }
             if let Err(error) = refreshed {
                 return tracing::debug!(inode = file.inode.0, "its mappings may be outdated: {error}");
@@ -104,10 +103,5 @@ impl Mount {
         let mut inner = file.inner.lock();
         let watch = inner.watch_mut();
         (watch.length_as_of, watch.checked_as_of) = (others, lapses);
-    }
-
-    fn is_watched(&self, file: &FileState) -> bool {
-        let kernel = self.session.kernel();
-        kernel.is_some_and(|kernel| kernel.is_watched(file.inode))
     }
 }

@@ -12,7 +12,7 @@ use dfs_common::{FileLock, InodeId, LockOwner};
 const MAX_LOOKED_AT: usize = 1_024;
 
 #[derive(Debug, Default)]
-pub(super) struct Waits {
+pub(crate) struct Waits {
     calls: BTreeMap<WaitId, (InodeId, FileLock)>,
     /// Waits that have begun so far.
     begun: u64,
@@ -20,14 +20,14 @@ pub(super) struct Waits {
 
 impl Waits {
     /// Numbers a wait.
-    pub(super) const fn number(&mut self) -> WaitId {
+    pub(crate) const fn number(&mut self) -> WaitId {
         self.begun += 1;
         WaitId(self.begun)
     }
 
     /// Records that a call waits for `wanted`. `None`: that would be a deadlock, as far as this
     /// mount knows. The leader knows what owners at other mounts wait for.
-    pub(super) fn begin(
+    pub(crate) fn begin(
         &mut self,
         inode: InodeId,
         wanted: FileLock,
@@ -51,14 +51,14 @@ impl Waits {
         Some(id)
     }
 
-    pub(super) fn end(&mut self, id: WaitId) {
+    pub(crate) fn end(&mut self, id: WaitId) {
         self.calls.remove(&id);
     }
 
     /// Calls that wait for `owner`, directly or through others. `holders` is asked only about the
     /// files whose locks this mount decides about: the leader learns of the other waits from the
     /// requests of those calls.
-    pub(super) fn behind(
+    pub(crate) fn behind(
         &self,
         owner: LockOwner,
         holders: impl Fn(InodeId, &FileLock) -> Vec<LockOwner>,

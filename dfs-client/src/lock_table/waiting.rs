@@ -11,7 +11,7 @@ use super::waits::Waits;
 
 /// The first pause between two requests for a lock that another mount has. The pauses grow with the
 /// number of calls that are ahead in line and with the time waited, up to `ASK_SELDOM`.
-pub(super) const ASK_FIRST: Duration = Duration::from_millis(2);
+pub(crate) const ASK_FIRST: Duration = Duration::from_millis(2);
 const ASK_SELDOM: Duration = Duration::from_millis(50);
 
 /// What to do when a lock is not free.
@@ -27,18 +27,18 @@ pub enum LockWait {
 }
 
 /// A waiting call, until this is dropped.
-pub(super) struct Waiting<'a> {
-    pub(super) waits: &'a Mutex<Waits>,
-    pub(super) id: WaitId,
-    pub(super) wait: LockWait,
+pub(crate) struct Waiting<'a> {
+    pub(crate) waits: &'a Mutex<Waits>,
+    pub(crate) id: WaitId,
+    pub(crate) wait: LockWait,
     /// Calls at the group that have waited longer, as of the last answer.
-    pub(super) ahead: AtomicU32,
-    pub(super) since: Instant,
+    pub(crate) ahead: AtomicU32,
+    pub(crate) since: Instant,
 }
 
 impl Waiting<'_> {
     /// How long to wait before the next request: short while the lock changes hands often.
-    pub(super) fn pause(&self) -> Duration {
+    pub(crate) fn pause(&self) -> Duration {
         let before = self.ahead.load(Ordering::Relaxed);
         let by_place = ASK_FIRST.saturating_mul(before.saturating_add(1));
         by_place.max(self.since.elapsed() / 32).min(ASK_SELDOM)

@@ -4,8 +4,8 @@ use dfs_common::wire::namespace::{DirectoryEntry, FileKind, ListedName, Namespac
 use dfs_common::{ErrorCode, InodeId, Result};
 use dfs_lease::Page;
 
-use crate::client::Client;
-use crate::meta::mismatch;
+use super::Client;
+use crate::leader::mismatch;
 
 impl Client {
     /// Returns at most `limit` entries after `cookie` (0: from the start), and `true` if there are
@@ -32,12 +32,17 @@ impl Client {
             NamespaceAnswer::Directory { mut entries, end } => {
                 let page = Page {
                     cookie,
-                    names: entries.iter().map(|entry| (&entry.name, entry.attributes.inode)),
+                    names: entries
+                        .iter()
+                        .map(|entry| (&entry.name, entry.attributes.inode, entry.attributes.kind)),
                     is_last: end,
                 };
-                let session = &self.mount().session;
-                session.listed(inode, page);
-                session.found(inode, entries.iter().map(|entry| (&entry.name, &entry.attributes)));
+                let mut prefetcher = self.mount().session.prefetcher.lock();
+                prefetcher.listed(inode, page);
+                for entry in &entries {
+                    prefetcher.found((inode, &entry.name), &entry.attributes);
+                }
+                drop(prefetcher);
                 self.view_all(&mut entries);
                 Ok((entries, end))
             }

@@ -15,23 +15,23 @@ use super::waits::Waits;
 
 /// Who decides about the locks of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Decider {
+pub(crate) enum Decider {
     Group,
     Mount,
 }
 
 #[derive(Debug)]
-pub(super) struct Known {
-    pub(super) decider: Decider,
+pub(crate) struct Known {
+    pub(crate) decider: Decider,
     /// The locks of this mount's processes.
-    pub(super) table: LockTable,
+    pub(crate) table: LockTable,
     /// Calls that want a lock at present.
-    pub(super) claims: Vec<Claim>,
+    pub(crate) claims: Vec<Claim>,
     /// Locks that the group may have granted although no answer arrived. No process has them.
-    pub(super) doubtful: Vec<FileLock>,
+    pub(crate) doubtful: Vec<FileLock>,
     /// Who has had locks that this mount granted itself, and may have stored to mappings under
     /// them.
-    pub(super) earlier: Lockholders,
+    pub(crate) earlier: Lockholders,
 }
 
 /// Processes that a [`Lockholders`] remembers. Those that have ended need no remembering, since
@@ -40,14 +40,14 @@ const HOLDERS_MAX: usize = 256;
 
 /// The processes that have had locks on a file.
 #[derive(Debug, Default)]
-pub(super) struct Lockholders {
+pub(crate) struct Lockholders {
     /// The latest last.
-    pub(super) processes: Vec<u32>,
-    pub(super) any_exclusive: bool,
+    pub(crate) processes: Vec<u32>,
+    pub(crate) any_exclusive: bool,
 }
 
 impl Lockholders {
-    pub(super) fn add(&mut self, lock: &FileLock) {
+    pub(crate) fn add(&mut self, lock: &FileLock) {
         self.any_exclusive |= lock.kind == LockKind::Exclusive;
         if self.processes.last() != Some(&lock.process) {
             self.processes.retain(|&process| process != lock.process);
@@ -61,56 +61,56 @@ impl Lockholders {
 
 /// One call that wants a lock.
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(crate) struct Claim {
     number: u64,
-    pub(super) owner: LockOwner,
+    pub(crate) owner: LockOwner,
     /// The owner has closed the file since, as a killed process does. If it got a lock now, it
     /// might never release it.
-    pub(super) is_closed: bool,
+    pub(crate) is_closed: bool,
 }
 
 /// The locks of one file, as far as this mount knows them.
 #[derive(Debug)]
-pub(super) struct FileLocks {
-    pub(super) session: SessionId,
-    pub(super) known: Mutex<Known>,
+pub(crate) struct FileLocks {
+    pub(crate) session: SessionId,
+    pub(crate) known: Mutex<Known>,
     /// Allows one exchange with the group about this file at a time.
-    pub(super) exchange: tokio::sync::Mutex<()>,
-    pub(super) is_returning: AtomicBool,
+    pub(crate) exchange: tokio::sync::Mutex<()>,
+    pub(crate) is_returning: AtomicBool,
     /// Ticks when one of the locks may have become free.
-    pub(super) released: watch::Sender<u64>,
+    pub(crate) released: watch::Sender<u64>,
 }
 
 impl FileLocks {
     /// Decides locally. `None` if the group has to decide.
-    pub(super) fn decide<T>(&self, decide: impl FnOnce(&mut LockTable) -> T) -> Option<T> {
+    pub(crate) fn decide<T>(&self, decide: impl FnOnce(&mut LockTable) -> T) -> Option<T> {
         let mut known = self.known.lock();
         (known.decider == Decider::Mount).then(|| decide(&mut known.table))
     }
 
-    pub(super) fn has(&self, owner: &LockOwner) -> bool {
+    pub(crate) fn has(&self, owner: &LockOwner) -> bool {
         self.known.lock().table.iter().any(|lock| lock.owner == *owner)
     }
 
     /// Whether the owner has a lock, or may be about to get one.
-    pub(super) fn concerns(&self, owner: &LockOwner) -> bool {
+    pub(crate) fn concerns(&self, owner: &LockOwner) -> bool {
         let claims = |known: &Known| known.claims.iter().any(|claim| claim.owner == *owner);
         self.has(owner) || claims(&self.known.lock())
     }
 
-    pub(super) fn tick(&self) {
+    pub(crate) fn tick(&self) {
         self.released.send_modify(|count| *count += 1);
     }
 }
 
 /// A registered claim, until the call ends.
-pub(super) struct Claiming<'a> {
+pub(crate) struct Claiming<'a> {
     locks: &'a FileLocks,
     number: u64,
 }
 
 impl<'a> Claiming<'a> {
-    pub(super) fn begin(locks: &'a FileLocks, owner: LockOwner) -> Self {
+    pub(crate) fn begin(locks: &'a FileLocks, owner: LockOwner) -> Self {
         let claims = &mut locks.known.lock().claims;
         let number = claims.last().map_or(0, |last| last.number + 1);
         claims.push(Claim {
@@ -126,19 +126,19 @@ impl<'a> Claiming<'a> {
         claims.iter_mut().find(|claim| claim.number == self.number).map(with)
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.with(|claim| claim.is_closed).unwrap_or(true)
     }
 
     /// Opens the claim again: the owner is alive, and another of its threads has closed a
     /// descriptor.
-    pub(super) fn reopen(&self) {
+    pub(crate) fn reopen(&self) {
         self.with(|claim| claim.is_closed = false);
     }
 
     /// Decides about the lock locally. `None` if the group has to decide, or if the claim is
     /// closed.
-    pub(super) fn decide(&self, wanted: FileLock) -> Option<std::result::Result<(), LockRefusal>> {
+    pub(crate) fn decide(&self, wanted: FileLock) -> Option<std::result::Result<(), LockRefusal>> {
         let mut known = self.locks.known.lock();
         let is_open = |claim: &Claim| claim.number == self.number && !claim.is_closed;
         let may = known.decider == Decider::Mount && known.claims.iter().any(is_open);
@@ -163,14 +163,14 @@ impl Drop for Claiming<'_> {
 /// The locks of all files; see the module.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    pub(super) files: Mutex<BTreeMap<InodeId, Arc<FileLocks>>>,
-    pub(super) waits: Mutex<Waits>,
+    pub(crate) files: Mutex<BTreeMap<InodeId, Arc<FileLocks>>>,
+    pub(crate) waits: Mutex<Waits>,
     /// Notified when the decision about another file is delegated to this mount.
-    pub(super) decides: Notify,
+    pub(crate) decides: Notify,
 }
 
 impl Locks {
-    pub(super) fn get(&self, inode: InodeId) -> Option<Arc<FileLocks>> {
+    pub(crate) fn get(&self, inode: InodeId) -> Option<Arc<FileLocks>> {
         self.files.lock().get(&inode).cloned()
     }
 
@@ -183,7 +183,7 @@ impl Locks {
         self.files.lock().contains_key(&inode)
     }
 
-    pub(super) fn of(&self, session: SessionId, inode: InodeId) -> Arc<FileLocks> {
+    pub(crate) fn of(&self, session: SessionId, inode: InodeId) -> Arc<FileLocks> {
         let mut files = self.files.lock();
         if let Some(known) = files.get(&inode).filter(|known| known.session == session) {
             return Arc::clone(known);
@@ -206,7 +206,7 @@ impl Locks {
     }
 
     /// Forgets a file without locks, if the group decides about it.
-    pub(super) fn forget_unused(&self, inode: InodeId) {
+    pub(crate) fn forget_unused(&self, inode: InodeId) {
         let mut files = self.files.lock();
         let unused = files.get(&inode).is_some_and(|locks| {
             let known = locks.known.lock();
@@ -219,7 +219,7 @@ impl Locks {
     }
 
     /// Records that a call waits for `wanted`, unless that would be a deadlock.
-    pub(super) fn wait(&self, inode: InodeId, wanted: FileLock, wait: LockWait) -> Result<Waiting<'_>> {
+    pub(crate) fn wait(&self, inode: InodeId, wanted: FileLock, wait: LockWait) -> Result<Waiting<'_>> {
         let mut waits = self.waits.lock();
         let id = if wait == LockWait::UnlessDeadlocked {
             waits.begin(inode, wanted, |inode, lock| self.holders(inode, lock, None))
@@ -240,7 +240,7 @@ impl Locks {
 
     /// The owners of the locks that conflict with this one, as far as this mount knows. With
     /// `only`, none if somebody else decides about the file.
-    pub(super) fn holders(&self, inode: InodeId, wanted: &FileLock, only: Option<Decider>) -> Vec<LockOwner> {
+    pub(crate) fn holders(&self, inode: InodeId, wanted: &FileLock, only: Option<Decider>) -> Vec<LockOwner> {
         let Some(file) = self.get(inode) else {
             return Vec::new();
         };
@@ -252,7 +252,7 @@ impl Locks {
     }
 
     /// The files about whose locks this mount decides, in this session.
-    pub(super) fn decided(&self, session: SessionId) -> Vec<(InodeId, Arc<FileLocks>)> {
+    pub(crate) fn decided(&self, session: SessionId) -> Vec<(InodeId, Arc<FileLocks>)> {
         let mut files = self.files.lock();
         files.retain(|_, locks| locks.session == session);
         let decided = files

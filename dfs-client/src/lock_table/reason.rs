@@ -15,7 +15,7 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
-    pub(super) const fn of(inode: InodeId, refusal: &LockRefusal) -> Self {
+    pub(crate) const fn of(inode: InodeId, refusal: &LockRefusal) -> Self {
         match refusal {
             LockRefusal::Conflict(held) => Self::Conflict {
                 inode,

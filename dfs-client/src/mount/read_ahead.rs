@@ -10,23 +10,23 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
 
 /// Greatest age of read-ahead. It bounds how stale a read can be while another mount writes.
-pub(super) const SEGMENT_AGE: Duration = Duration::from_secs(1);
+pub(crate) const SEGMENT_AGE: Duration = Duration::from_secs(1);
 
-pub(super) type Fetched = watch::Receiver<Option<Result<Bytes>>>;
+pub(crate) type Fetched = watch::Receiver<Option<Result<Bytes>>>;
 
-pub(super) struct Segment {
-    pub(super) data: Fetched,
-    pub(super) at: Instant,
+pub(crate) struct Segment {
+    pub(crate) data: Fetched,
+    pub(crate) at: Instant,
     /// Its share of the mount's budget.
-    pub(super) _room: OwnedSemaphorePermit,
+    pub(crate) _room: OwnedSemaphorePermit,
 }
 
 /// Read-ahead of one handle.
 #[derive(Default)]
 pub(crate) struct Ahead {
-    pub(super) window: ReadWindow,
-    pub(super) segments: BTreeMap<u64, Segment>,
-    pub(super) generation: u64,
+    pub(crate) window: ReadWindow,
+    pub(crate) segments: BTreeMap<u64, Segment>,
+    pub(crate) generation: u64,
 }
 
 impl Ahead {
@@ -38,7 +38,7 @@ impl Ahead {
 
 /// Waits for the bytes of a segment. `None` if fetching them failed; the caller then reads from the
 /// chain.
-pub(super) async fn fetched(mut data: Fetched, deadline: Instant) -> Option<Bytes> {
+pub(crate) async fn fetched(mut data: Fetched, deadline: Instant) -> Option<Bytes> {
     let ready = tokio::time::timeout_at(deadline, data.wait_for(Option::is_some))
         .await
         .ok()?

@@ -1,18 +1,38 @@
-//! Keeps the kernel's pages and length of open files current (see `data::mappings`).
+//! The calls that only an adapter with a kernel needs; see [`crate::kernel`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, FileKind};
 
 use super::Client;
-use crate::mount::Mount;
+use crate::kernel::{Kernel, KernelCache, Showing};
 
 /// This long after the last write, the kernel gets the true mtime, which it may keep for a moment.
 /// Until then it asks before each read.
 const QUIET: Duration = Duration::from_secs(1);
 
 impl Client {
+    /// Waits until the kernel has dropped what it has of an inode that this mount has changed
+    /// without the kernel's knowledge.
+    pub async fn forgotten_by_kernel(&self, inode: InodeId) {
+        self.mount().session.forgotten_by_kernel(&[inode]).await;
+    }
+
+    /// Without this, the mount waits until the kernel has forgotten attributes by itself, which
+    /// delays changes by other mounts.
+    pub fn connect_kernel(&self, kernel: Arc<dyn KernelCache>) {
+        self.shared.kernel.connect(self.mount(), kernel);
+    }
+
+    /// Must be called before an answer is sent that the kernel may keep for a moment. If another
+    /// mount then changes the inode, this one first waits until the kernel has dropped the answer.
+    #[must_use]
+    pub fn showing(&self) -> Showing<'_> {
+        self.shared.kernel.showing(&self.mount().session)
+    }
+
     /// To be called before the kernel is told attributes that programs may see.
     pub fn shows(&self, attributes: &Attributes) {
         if attributes.kind == FileKind::Regular
@@ -29,14 +49,17 @@ impl Client {
     pub fn has_outdated_pages(&self, attributes: &Attributes) -> bool {
         let is_file = attributes.kind == FileKind::Regular;
         let file = is_file.then(|| self.mount().open_file(attributes.inode)).flatten();
-        file.is_some_and(|file| Mount::has_outdated_pages(&file))
+        file.is_some_and(|file| Kernel::has_outdated_pages(&file))
     }
 
     /// Waits until a reader that gets these attributes can rely on the kernel's pages.
     pub async fn drop_outdated_pages(&self, attributes: &Attributes) {
         let file = self.mount().open_file(attributes.inode);
-        if let Some(file) = file.filter(|file| Mount::has_outdated_pages(file)) {
-            self.mount().refresh_kernel(&file, Some(attributes.length_bytes)).await;
+        if let Some(file) = file.filter(|file| Kernel::has_outdated_pages(file)) {
+            self.shared
+                .kernel
+                .refresh_kernel(&file, Some(attributes.length_bytes))
+                .await;
         }
     }
 
@@ -53,14 +76,14 @@ impl Client {
         } else {
             mount.session.report_opens(&[inode]).await;
         }
-        mount.show_present(&file).await;
+        self.shared.kernel.show_present(mount, &file).await;
     }
 
     /// The kernel may have an older length or older pages of this open file than a callback gave
     /// it.
     pub async fn refresh_kernel(&self, inode: InodeId) {
         if let Some(file) = self.mount().open_file(inode) {
-            self.mount().show_present(&file).await;
+            self.shared.kernel.show_present(self.mount(), &file).await;
         }
     }
 

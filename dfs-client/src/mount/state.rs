@@ -14,7 +14,7 @@ use tokio::sync::{MutexGuard, RwLock, Semaphore, watch};
 use tokio::time::Instant;
 
 use super::reason::Reason;
-use crate::locks::lockers::Lockers;
+use crate::lock_table::lockers::Lockers;
 
 /// How long a read at the end of a file waits for writes to it. They may be waiting for a leader.
 const WRITES_IN_PROGRESS: Duration = Duration::from_millis(100);
@@ -91,7 +91,7 @@ impl FileState {
 
     /// Whether the file is longer than `end` once the writes in progress have been added. `false`
     /// after the deadline.
-    pub(super) async fn grows_beyond(&self, end: u64, deadline: Instant) -> bool {
+    pub(crate) async fn grows_beyond(&self, end: u64, deadline: Instant) -> bool {
         let until = deadline.min(Instant::now() + WRITES_IN_PROGRESS);
         let _alone = tokio::time::timeout_at(until, self.gate.write()).await;
         self.inner.lock().length() > end && Instant::now() < deadline

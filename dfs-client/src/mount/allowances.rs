@@ -8,22 +8,22 @@ use dfs_common::{Owner, SessionId, VolumeId};
 use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
-pub(crate) struct Allowances(pub(super) Mutex<BTreeMap<(VolumeId, Owner), Arc<Allowance>>>);
+pub(crate) struct Allowances(pub(crate) Mutex<BTreeMap<(VolumeId, Owner), Arc<Allowance>>>);
 
 #[derive(Debug, Default)]
-pub(super) struct Allowance {
-    pub(super) state: Mutex<State>,
+pub(crate) struct Allowance {
+    pub(crate) state: Mutex<State>,
     /// Allows one request at a time. During a request, `left` is 0.
-    pub(super) asking: tokio::sync::Mutex<()>,
+    pub(crate) asking: tokio::sync::Mutex<()>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct State {
-    pub(super) session: Option<SessionId>,
+pub(crate) struct State {
+    pub(crate) session: Option<SessionId>,
     /// The allowance that the group has recorded, in bytes.
-    pub(super) granted: u64,
+    pub(crate) granted: u64,
     /// The part of it that no file has drawn yet.
-    pub(super) left: u64,
+    pub(crate) left: u64,
     /// Drawn since `Mount::return_allowances` last looked.
-    pub(super) drawn: u64,
+    pub(crate) drawn: u64,
 }

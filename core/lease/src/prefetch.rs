@@ -1,0 +1,303 @@
+//! Guesses which entries of a directory a program needs next, so that their attributes or their
+//! holds come together. Everything here is a hint: a wrong one costs time, and nothing else.
+//!
+//! - If the program visits the entries in an order, the next ones are fetched.
+//! - If it does not, as with compilers and `git status`, the whole directory is fetched once single
+//!   requests have cost about as much. So guessing at most doubles the cost.
+
+mod listed;
+#[cfg(test)]
+mod tests;
+
+use std::num::NonZeroUsize;
+
+use dfs_common::units::DIRECTORY_ENTRY_BYTES;
+use dfs_common::wire::hold::HELD_TOGETHER;
+use dfs_common::wire::namespace::{Attributes, FileKind, NAMES_MAX, NamespaceAnswer, NamespaceRead};
+use dfs_common::{InodeId, Place, ValidName};
+use lru::LruCache;
+
+use crate::cache::{DirectoryLease, NamespaceCache};
+use crate::listings::Page;
+use listed::Listed;
+
+/// Names of all directories: some 30 MiB. `rm -r` reads up to 100,000 before it visits them.
+const NAMES_KEPT: usize = 1 << 18;
+const DIRECTORIES: NonZeroUsize = NonZeroUsize::new(2_048).unwrap();
+
+/// Files whose names are remembered: two pages of a listing.
+const PLACES: NonZeroUsize = NonZeroUsize::new(1_024).unwrap();
+
+/// A directory is fetched after this many single requests, and one more for so many entries.
+const REQUESTS_MIN: u64 = 2;
+const ENTRIES_PER_REQUEST: u64 = 128;
+
+/// A larger directory would push too much out of the cache.
+const ENTRIES_MAX: u64 = 1 << 15;
+
+/// Entries of such a directory that are fetched together. The lookup that they go with waits.
+const SWEPT_TOGETHER: usize = 512;
+
+/// Files that are held along with the first one that is changed.
+pub const HELD_FIRST: usize = 63;
+
+/// After a request that did not get the hold on its file, so many changes are sent before the next.
+const PAUSE_MIN: u32 = 8;
+const PAUSE_MAX: u32 = 1_024;
+
+/// How far a directory has been fetched as a whole.
+#[derive(Clone, Copy, Debug, Default)]
+enum Sweep {
+    #[default]
+    NotBegun,
+    /// The cookie of the next page. `None`: it is on its way.
+    Listing(Option<u64>),
+    /// The place of the next entry.
+    Fetching(usize),
+}
+
+/// What a directory has cost under one lease. So nothing is fetched where other mounts keep
+/// changing names, and each file is fetched at most once a lease.
+#[derive(Clone, Copy, Debug, Default)]
+struct Reading {
+    lease: DirectoryLease,
+    requests: u64,
+    sweep: Sweep,
+}
+
+/// What changes of a directory's files have cost.
+#[derive(Clone, Copy, Debug, Default)]
+struct Changing {
+    requests: u64,
+    has_held: bool,
+    pause: u32,
+    pause_left: u32,
+    /// The last file whose attributes were set without a hold.
+    edited: Option<InodeId>,
+}
+
+#[derive(Debug, Default)]
+struct Directory {
+    listed: Listed,
+    reading: Reading,
+    changing: Changing,
+}
+
+impl Directory {
+    fn reading_under(&mut self, lease: DirectoryLease) -> &mut Reading {
+        if self.reading.lease != lease {
+            self.reading = Reading {
+                lease,
+                ..Reading::default()
+            };
+        }
+        &mut self.reading
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Prefetcher {
+    directories: LruCache<InodeId, Directory>,
+    names: usize,
+    /// A change of attributes names only an inode, but files are held by their names.
+    places: LruCache<InodeId, (InodeId, ValidName)>,
+}
+
+impl Default for Prefetcher {
+    fn default() -> Self {
+        Self {
+            directories: LruCache::new(DIRECTORIES),
+            names: 0,
+            places: LruCache::new(PLACES),
+        }
+    }
+}
+
+/// Whether to fetch a directory after so many single requests.
+fn is_worth_fetching(directory: &Attributes, requests: u64) -> bool {
+    let entries = directory.length_bytes / DIRECTORY_ENTRY_BYTES;
+    // A refusal would enter the audit trail, although the user has not tried anything.
+    let may_list = directory.rights.is_none_or(|rights| rights.read);
+    // The names and the attributes take a request each.
+    let is_enough_left = entries > requests + 2;
+    may_list && is_enough_left && entries <= ENTRIES_MAX && requests >= REQUESTS_MIN + entries / ENTRIES_PER_REQUEST
+}
+
+impl Prefetcher {
+    fn directory(&mut self, inode: InodeId) -> &mut Directory {
+        if self.directories.len() == DIRECTORIES.get() && !self.directories.contains(&inode) {
+            self.forget_oldest();
+        }
+        self.directories.get_or_insert_mut(inode, Directory::default)
+    }
+
+    fn forget_oldest(&mut self) {
+        self.names -= self.directories.pop_lru().map_or(0, |(_, oldest)| oldest.listed.len());
+    }
+
+    /// A listing has shown these names.
+    pub fn listed<'a>(
+        &mut self,
+        inode: InodeId,
+        page: Page<impl IntoIterator<Item = (&'a ValidName, InodeId, FileKind)>>,
+    ) {
+        let listed = &mut self.directory(inode).listed;
+        let before = listed.len();
+        if page.cookie == 0 {
+            *listed = Listed::default();
+        }
+        page.names
+            .into_iter()
+            .for_each(|(name, inode, kind)| listed.add(name, inode, kind));
+        let after = listed.len();
+        self.names = self.names + after - before;
+        while self.names > NAMES_KEPT {
+            if self.directories.len() > 1 {
+                self.forget_oldest();
+            } else {
+                let listed = &mut self.directory(inode).listed;
+                listed.forget_first_half();
+                self.names = listed.len();
+            }
+        }
+    }
+
+    /// A program has found this inode under this name.
+    pub fn found(&mut self, (directory, name): Place<'_>, attributes: &Attributes) {
+        if attributes.kind != FileKind::Directory {
+            self.places.put(attributes.inode, (directory, name.clone()));
+        }
+    }
+
+    /// A program looks up a name that is not cached. Returns a question to send along.
+    pub fn along_with(
+        &mut self,
+        (inode, name): Place<'_>,
+        cache: &NamespaceCache,
+        is_held: impl Fn(InodeId) -> bool,
+    ) -> Option<NamespaceRead> {
+        let directory = self.directories.get_mut(&inode)?;
+        let mut next = directory.listed.visit(name, |amount| amount);
+        // The files of a held directory arrive with the holds on them.
+        if is_held(inode) {
+            return None;
+        }
+        if next.is_empty() {
+            let (lease, attributes) = cache.directory(inode)?;
+            let is_listed = directory.listed.len() as u64 == attributes.length_bytes / DIRECTORY_ENTRY_BYTES;
+            let reading = directory.reading_under(lease);
+            let from = match reading.sweep {
+                Sweep::NotBegun if !is_worth_fetching(attributes, reading.requests) => return None,
+                Sweep::NotBegun if is_listed => 0,
+                Sweep::NotBegun => return Some(reading.list(inode, 0)),
+                Sweep::Listing(cookie) => return Some(reading.list(inode, cookie?)),
+                Sweep::Fetching(from) => from,
+            };
+            reading.sweep = Sweep::Fetching(from.saturating_add(SWEPT_TOGETHER));
+            next = directory.listed.files(from, SWEPT_TOGETHER);
+            next.retain(|(_, file)| !cache.has_attributes(*file));
+        }
+        let wanted = next.into_iter().filter(|(_, file)| !is_held(*file));
+        let names: Vec<_> = wanted.map(|(name, _)| name).collect();
+        (!names.is_empty()).then_some(NamespaceRead::ReadEntries { inode, names })
+    }
+
+    /// The leader has answered a lookup, and the question that went along with it.
+    pub fn answered(
+        &mut self,
+        reads: &[NamespaceRead],
+        answers: &[dfs_common::Result<NamespaceAnswer>],
+        cache: &NamespaceCache,
+    ) {
+        let Some(NamespaceRead::Lookup { parent, .. }) = reads.first() else {
+            return;
+        };
+        let Some((lease, _)) = cache.directory(*parent) else {
+            return;
+        };
+        if let Some(Ok(NamespaceAnswer::Attributes(found))) = answers.first()
+            && found.kind != FileKind::Directory
+        {
+            self.directory(*parent).reading_under(lease).requests += 1;
+        }
+        if let ([_, NamespaceRead::ReadNames { cookie, .. }], [_, Ok(NamespaceAnswer::Names { names, end })]) =
+            (reads, answers)
+        {
+            let page = Page {
+                cookie: *cookie,
+                names: names.iter().map(|entry| (&entry.name, entry.inode, entry.kind)),
+                is_last: *end,
+            };
+            self.listed(*parent, page);
+            let next = names.last().filter(|_| !end).map(|last| last.cookie);
+            if let sweep @ Sweep::Listing(None) = &mut self.directory(*parent).reading_under(lease).sweep {
+                *sweep = next.map_or(Sweep::Fetching(0), |_| Sweep::Listing(next));
+            }
+        }
+    }
+
+    /// A program sets the attributes of a file that is not held. Returns its name if it follows
+    /// another file of its directory, as with `chown -R`.
+    pub fn edits(&mut self, file: InodeId) -> Option<(InodeId, ValidName)> {
+        let place = self.places.peek(&file)?.clone();
+        let before = self.directory(place.0).changing.edited.replace(file)?;
+        (before != file).then_some(place)
+    }
+
+    /// A change needs the hold on a file in this directory. Returns how many others to ask for with
+    /// it. `None`: the last request was in vain, so the change should be sent.
+    pub fn to_hold(&mut self, directory: InodeId) -> Option<usize> {
+        let changing = &mut self.directory(directory).changing;
+        changing.requests += 1;
+        if changing.pause_left > 0 {
+            changing.pause_left -= 1;
+            return None;
+        }
+        Some(if changing.has_held {
+            HELD_TOGETHER - 1
+        } else {
+            HELD_FIRST
+        })
+    }
+
+    /// The entries that follow this one, if the program changes them in an order.
+    pub fn following(&mut self, (directory, name): Place<'_>, most: usize) -> Vec<ValidName> {
+        let next = self.directory(directory).listed.visit(name, |_| most);
+        next.into_iter().map(|(name, _)| name).collect()
+    }
+
+    /// Whether it is time to list a held directory, so that its files can be changed in any order.
+    pub fn begins_listing(&mut self, directory: &Attributes) -> bool {
+        let requests = &mut self.directory(directory.inode).changing.requests;
+        let is_due = *requests >= directory.length_bytes / DIRECTORY_ENTRY_BYTES / ENTRIES_PER_REQUEST;
+        if is_due {
+            *requests = 0;
+        }
+        is_due
+    }
+
+    /// A request has got the hold on its file.
+    pub fn held(&mut self, directory: InodeId) {
+        let changing = &mut self.directory(directory).changing;
+        (changing.has_held, changing.pause) = (true, 0);
+    }
+
+    /// It has not.
+    pub fn not_held(&mut self, directory: InodeId) {
+        let changing = &mut self.directory(directory).changing;
+        changing.pause = (changing.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+        changing.pause_left = changing.pause;
+    }
+}
+
+impl Reading {
+    const fn list(&mut self, inode: InodeId, cookie: u64) -> NamespaceRead {
+        self.sweep = Sweep::Listing(None);
+        NamespaceRead::ReadNames {
+            inode,
+            cookie,
+            limit: NAMES_MAX as u32,
+        }
+    }
+}
