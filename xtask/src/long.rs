@@ -16,9 +16,21 @@ struct Long {
 const ALL: &[Long] = &[
     Long {
         name: "variants",
-        takes: "25 min",
+        takes: "35 min",
         what: "end-to-end tests of which the gate runs a smaller one of the same kind",
         run: |_| testing::variants(),
+    },
+    Long {
+        name: "searches",
+        takes: "10 min",
+        what: "the searches of the gate, optimised: 8,000 programs, 1,000 seeds of mounts, 2,000 of clusters, 200 nodes",
+        run: |_| {
+            let tests = "test --release --workspace --test";
+            run::run(&mut cargo(&format!("{tests} client -- model sharing::")))?;
+            run::run(&mut cargo(&format!("{tests} seeds --test directed")))?;
+            sim(&with(&["--scale", "10"], &[]))?;
+            sim(&with(&["--seeds", "2000"], &[]))
+        },
     },
     Long {
         name: "databases",
@@ -60,13 +72,13 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "programs",
-        takes: "75 min",
+        takes: "3 hours",
         what: "1,000,000 random programs on the client",
         run: |more| client_test(("MODEL_PROGRAMS", "1000000"), "model::random_programs", more),
     },
     Long {
         name: "sharing",
-        takes: "20 min",
+        takes: "1 hour",
         what: "100,000 seeds of the simulator of mounts; or --planted, for its planted bugs",
         run: |more| match more {
             [option] if option == "--planted" => planted_in_client("sharing::planted"),

@@ -97,7 +97,7 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
 }
 
 /// Builds the simulator with the libraries of the shipped program.
-pub(crate) fn build_sim() -> Command {
+fn build_sim() -> Command {
     cargo("build --release --locked --package dfs-cli --package dfs-sim --bin dfs-sim")
 }
 

@@ -1,12 +1,11 @@
 //! The gate: everything that CI checks.
 //!
-//! Tests have debug assertions and are hardly optimised. Long searches run once more, on the
-//! libraries of the shipped program. End-to-end tests mostly wait, so the checks that have no clock
-//! run beside them.
+//! Tests have debug assertions and are hardly optimised, so searches try few seeds. End-to-end
+//! tests run the shipped program.
 
 use anyhow::{Result, bail};
 
-use crate::run::{build_sim, cargo, released};
+use crate::run::cargo;
 use crate::steps::{Lane, Step, Timetable};
 use crate::{docs, scripts, testing, tools};
 
@@ -35,22 +34,7 @@ const TESTS: &[Step] = &[
     step("e2e", |lane| lane.run(&mut testing::nextest_end_to_end())),
 ];
 
-const BESIDE_THE_TESTS: &[Step] = &[
-    step("doc", |lane| lane.run(&mut docs::of_libraries()?)),
-    step("searches", |lane| {
-        let tests = "test --release --workspace --locked --test";
-        lane.run(&mut cargo(&format!(
-            "{tests} client --test seeds --test directed --no-run"
-        )))?;
-        lane.run(&mut cargo(&format!("{tests} client -- model sharing::")))?;
-        lane.run(&mut cargo(&format!("{tests} seeds --test directed")))
-    }),
-    step("simulator", |lane| {
-        lane.run(&mut build_sim())?;
-        lane.run(released("dfs-sim").args(["--scale", "10"]))?;
-        lane.run(released("dfs-sim").args(["--seeds", "2000"]))
-    }),
-];
+const BESIDE_THE_TESTS: &[Step] = &[step("doc", |lane| lane.run(&mut docs::of_libraries()?))];
 
 pub(crate) fn run(chosen: &[String]) -> Result<()> {
     let all = [BUILD, BESIDE_THE_BUILD, TESTS, BESIDE_THE_TESTS].into_iter().flatten();
