@@ -41,6 +41,9 @@ const SWEPT_TOGETHER: usize = 512;
 /// Files that are held along with the first one that is changed.
 pub const HELD_FIRST: usize = 63;
 
+/// Changes that are sent between two blind requests for holds.
+const SENT_PER_TRY: u64 = 64;
+
 /// After a request that did not get the hold on its file, so many changes are sent before the next.
 const PAUSE_MIN: u32 = 8;
 const PAUSE_MAX: u32 = 1_024;
@@ -50,8 +53,8 @@ const PAUSE_MAX: u32 = 1_024;
 enum Sweep {
     #[default]
     NotBegun,
-    /// The cookie of the next page. `None`: it is on its way.
-    Listing(Option<u64>),
+    /// The next page is asked for after `due` requests. It may be on its way until then.
+    Listing { cookie: u64, due: u64 },
     /// The place of the next entry.
     Fetching(usize),
 }
@@ -84,6 +87,15 @@ struct Directory {
 }
 
 impl Directory {
+    fn is_sweeping(&self, lease: DirectoryLease) -> bool {
+        self.reading.lease == lease
+            && match self.reading.sweep {
+                Sweep::NotBegun => false,
+                Sweep::Listing { .. } => true,
+                Sweep::Fetching(from) => from < self.listed.len(),
+            }
+    }
+
     fn reading_under(&mut self, lease: DirectoryLease) -> &mut Reading {
         if self.reading.lease != lease {
             self.reading = Reading {
@@ -114,14 +126,21 @@ impl Default for Prefetcher {
     }
 }
 
+const fn count_entries(directory: &Attributes) -> u64 {
+    directory.length_bytes / DIRECTORY_ENTRY_BYTES
+}
+
+/// A refusal would enter the audit trail, although the user has not tried anything.
+fn may_list(directory: &Attributes) -> bool {
+    directory.rights.is_none_or(|rights| rights.read)
+}
+
 /// Whether to fetch a directory after so many single requests.
-fn is_worth_fetching(directory: &Attributes, requests: u64) -> bool {
-    let entries = directory.length_bytes / DIRECTORY_ENTRY_BYTES;
-    // A refusal would enter the audit trail, although the user has not tried anything.
-    let may_list = directory.rights.is_none_or(|rights| rights.read);
+const fn is_worth_fetching(directory: &Attributes, requests: u64) -> bool {
+    let entries = count_entries(directory);
     // The names and the attributes take a request each.
     let is_enough_left = entries > requests + 2;
-    may_list && is_enough_left && entries <= ENTRIES_MAX && requests >= REQUESTS_MIN + entries / ENTRIES_PER_REQUEST
+    is_enough_left && entries <= ENTRIES_MAX && requests >= REQUESTS_MIN + entries / ENTRIES_PER_REQUEST
 }
 
 impl Prefetcher {
@@ -178,20 +197,29 @@ impl Prefetcher {
         is_held: impl Fn(InodeId) -> bool,
     ) -> Option<NamespaceRead> {
         let directory = self.directories.get_mut(&inode)?;
-        let mut next = directory.listed.visit(name, |amount| amount);
         // The files of a held directory arrive with the holds on them.
         if is_held(inode) {
+            directory.listed.visit(name, |amount| amount);
             return None;
         }
+        let leased = cache.directory(inode).filter(|(_, attributes)| may_list(attributes));
+        let is_sweeping = leased.is_some_and(|(lease, _)| directory.is_sweeping(lease));
+        let mut next = if is_sweeping {
+            Vec::new()
+        } else {
+            directory.listed.visit(name, |amount| amount)
+        };
         if next.is_empty() {
-            let (lease, attributes) = cache.directory(inode)?;
-            let is_listed = directory.listed.len() as u64 == attributes.length_bytes / DIRECTORY_ENTRY_BYTES;
+            let (lease, attributes) = leased?;
+            let is_listed = directory.listed.len() as u64 == count_entries(attributes) && directory.listed.has(name);
             let reading = directory.reading_under(lease);
             let from = match reading.sweep {
                 Sweep::NotBegun if !is_worth_fetching(attributes, reading.requests) => return None,
                 Sweep::NotBegun if is_listed => 0,
                 Sweep::NotBegun => return Some(reading.list(inode, 0)),
-                Sweep::Listing(cookie) => return Some(reading.list(inode, cookie?)),
+                Sweep::Listing { cookie, due } => {
+                    return (reading.requests >= due).then(|| reading.list(inode, cookie));
+                }
                 Sweep::Fetching(from) => from,
             };
             reading.sweep = Sweep::Fetching(from.saturating_add(SWEPT_TOGETHER));
@@ -231,8 +259,8 @@ impl Prefetcher {
             };
             self.listed(*parent, page);
             let next = names.last().filter(|_| !end).map(|last| last.cookie);
-            if let sweep @ Sweep::Listing(None) = &mut self.directory(*parent).reading_under(lease).sweep {
-                *sweep = next.map_or(Sweep::Fetching(0), |_| Sweep::Listing(next));
+            if let sweep @ Sweep::Listing { .. } = &mut self.directory(*parent).reading_under(lease).sweep {
+                *sweep = next.map_or(Sweep::Fetching(0), |cookie| Sweep::Listing { cookie, due: 0 });
             }
         }
     }
@@ -270,17 +298,23 @@ impl Prefetcher {
     /// Whether it is time to list a held directory, so that its files can be changed in any order.
     pub fn begins_listing(&mut self, directory: &Attributes) -> bool {
         let requests = &mut self.directory(directory.inode).changing.requests;
-        let is_due = *requests >= directory.length_bytes / DIRECTORY_ENTRY_BYTES / ENTRIES_PER_REQUEST;
+        let is_due = *requests >= count_entries(directory) / ENTRIES_PER_REQUEST;
         if is_due {
             *requests = 0;
         }
         is_due
     }
 
+    /// Whether to try the order of the listing now, although this mount has seen none. Several
+    /// programs may share the work, as with `xargs -P`.
+    pub fn tries_order(&mut self, directory: InodeId) -> bool {
+        self.directory(directory).changing.requests.is_multiple_of(SENT_PER_TRY)
+    }
+
     /// A request has got the hold on its file.
     pub fn held(&mut self, directory: InodeId) {
         let changing = &mut self.directory(directory).changing;
-        (changing.has_held, changing.pause) = (true, 0);
+        (changing.has_held, changing.pause, changing.pause_left) = (true, 0, 0);
     }
 
     /// It has not.
@@ -293,7 +327,10 @@ impl Prefetcher {
 
 impl Reading {
     const fn list(&mut self, inode: InodeId, cookie: u64) -> NamespaceRead {
-        self.sweep = Sweep::Listing(None);
+        self.sweep = Sweep::Listing {
+            cookie,
+            due: self.requests * 2,
+        };
         NamespaceRead::ReadNames {
             inode,
             cookie,

@@ -137,7 +137,26 @@ impl Session {
         } else if let Err(error) = self.learn_new_name(op, until).await {
             tracing::debug!(%error, "a name in inode {} stays unknown", missing.directory);
         }
+        if let Some(name) = missing.file.as_ref().filter(|_| is_quiet) {
+            self.note_outcome((missing.directory, name));
+        }
         holds_more
+    }
+
+    /// Tells the prefetcher whether a request has got this file.
+    fn note_outcome(&self, (directory, name): Place<'_>) {
+        let (is_held, is_in_vain) = {
+            let held = &self.ahead.inner.lock().held;
+            (
+                held.child(directory, name).is_some(),
+                held.target(directory, name).is_some(),
+            )
+        };
+        if is_held {
+            self.prefetcher.lock().held(directory);
+        } else if is_in_vain {
+            self.prefetcher.lock().not_held(directory);
+        }
     }
 
     /// Which files to ask for. `None`: they are not worth a request.
@@ -167,6 +186,9 @@ impl Session {
             self.ahead.inner.lock().held.listed(unlisted, &names);
         }
         let next = self.ahead.inner.lock().held.not_held(directory, name, most);
+        if next.is_none() && self.prefetcher.lock().tries_order(directory) {
+            return Ok(with(Vec::new(), most as u32));
+        }
         // A rename that is sent ends the hold on the directory.
         let alone = matches!(op, NamespaceOp::Rename { .. }).then(Vec::new);
         Ok(next.or(alone).and_then(|next| with(next, 0)))
@@ -221,7 +243,7 @@ impl Session {
             return Ok(false);
         };
         self.ahead.inner.lock().held.requests_existing();
-        let needed = files.first().cloned();
+
         let request = MetaRequest::Hold(HoldRequest {
             hold: Hold {
                 session,
@@ -250,12 +272,6 @@ impl Session {
         let holds_more = sending.holds(*found);
         // From now on this mount changes them without the leader.
         self.leases.forget(&inodes);
-        let is_useful = needed.map(|name| self.ahead.inner.lock().held.child(directory, &name).is_some());
-        match is_useful {
-            Some(true) => self.prefetcher.lock().held(directory),
-            Some(false) => self.prefetcher.lock().not_held(directory),
-            None => {}
-        }
         Ok(holds_more)
     }
 }

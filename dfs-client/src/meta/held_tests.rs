@@ -364,7 +364,7 @@ impl World {
         let ticket = self.held.sending();
         let files = missing.file.as_ref().map_or_else(Vec::new, |name| {
             self.state
-                .names(directory, Some(name), [64, 1][self.clock as usize % 2])
+                .names(directory, Some(name), if self.clock % 2 == 0 { 64 } else { 1 })
                 .unwrap()
         });
         let session = self.mount;

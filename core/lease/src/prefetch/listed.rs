@@ -51,6 +51,10 @@ impl Listed {
         self.names.len()
     }
 
+    pub(super) fn has(&self, name: &ValidName) -> bool {
+        self.names.contains_key(name)
+    }
+
     /// A program visits this entry. Returns those that follow in its order, if it has one. `most`
     /// gets the usual amount.
     pub(super) fn visit(&mut self, name: &ValidName, most: impl FnOnce(usize) -> usize) -> Vec<Entry> {

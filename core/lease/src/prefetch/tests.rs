@@ -265,6 +265,9 @@ fn holds_are_asked_for_ever_more_rarely_where_they_are_refused() {
         let sent = std::iter::repeat_with(|| ahead.to_hold(DIRECTORY)).take_while(Option::is_none);
         assert_eq!(sent.count(), pause);
     }
+    ahead.not_held(DIRECTORY);
+    ahead.held(DIRECTORY);
+    assert!(ahead.to_hold(DIRECTORY).is_some(), "a success ends the pause");
 }
 
 #[test]
@@ -275,4 +278,24 @@ fn the_second_file_whose_attributes_are_set_is_worth_a_hold() {
     }
     let edits = [11, 11, 12, 13].map(|number| ahead.edits(InodeId(number)));
     assert_eq!(edits, [None, None, Some((DIRECTORY, name(12))), None]);
+}
+
+#[test]
+fn a_listing_with_other_names_is_not_relied_on() {
+    let mut mount = Mount::new(900);
+    list(&mut mount.prefetcher, DIRECTORY, 0, 5_000..5_900);
+    mount.look_up(900, |_| {});
+    assert!(mount.requests < 20 && mount.listed == 900, "{}", mount.requests);
+}
+
+#[test]
+fn a_page_that_does_not_arrive_is_asked_for_again() {
+    let mut mount = Mount::new(900);
+    mount.look_up(10, |_| {});
+    let lost = mount
+        .prefetcher
+        .along_with((DIRECTORY, &name(0)), &mount.cache, |_| false);
+    assert!(matches!(lost, Some(NamespaceRead::ReadNames { .. })), "{lost:?}");
+    mount.look_up(900, |_| {});
+    assert!(mount.requests < 30, "{}", mount.requests);
 }
