@@ -177,21 +177,29 @@ impl Session {
             return Ok(None);
         };
         let next = self.prefetcher.lock().following((directory, name), most);
-        if !next.is_empty() {
-            return Ok(with(next, 0));
-        }
+        let is_rename = matches!(op, NamespaceOp::Rename { .. });
+        // An order says nothing about the new names of renames, and each would cost a lookup.
+        let is_due = |_: &_| {
+            if next.is_empty() {
+                self.prefetcher.lock().begins_listing(&attributes)
+            } else {
+                is_rename
+            }
+        };
         let unlisted = self.ahead.inner.lock().held.begin_listing(directory);
-        if let Some(unlisted) = unlisted.filter(|_| self.prefetcher.lock().begins_listing(&attributes)) {
+        if let Some(unlisted) = unlisted.filter(is_due) {
             let names = self.all_names(directory, deadline).await?;
             self.ahead.inner.lock().held.listed(unlisted, &names);
+        }
+        if !next.is_empty() {
+            return Ok(with(next, 0));
         }
         let next = self.ahead.inner.lock().held.not_held(directory, name, most);
         if next.is_none() && self.prefetcher.lock().tries_order(directory) {
             return Ok(with(Vec::new(), most as u32));
         }
         // A rename that is sent ends the hold on the directory.
-        let alone = matches!(op, NamespaceOp::Rename { .. }).then(Vec::new);
-        Ok(next.or(alone).and_then(|next| with(next, 0)))
+        Ok(next.or(is_rename.then(Vec::new)).and_then(|next| with(next, 0)))
     }
 
     async fn all_names(&self, inode: InodeId, deadline: Instant) -> Result<Vec<(ValidName, InodeId)>> {

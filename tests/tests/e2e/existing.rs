@@ -201,6 +201,27 @@ fn files_of_a_large_directory_are_looked_up_and_renamed_in_any_order_without_a_r
 }
 
 #[test]
+fn files_of_a_listed_directory_are_renamed_in_its_order_without_a_request_for_each() {
+    const LARGE: u32 = 3_000;
+    let mut cluster = DevCluster::up();
+    let maker = cluster.mount_again();
+    fs::create_dir(maker.join("large")).unwrap();
+    for number in 0..LARGE {
+        File::create_new(maker.join(format!("large/{number}"))).unwrap();
+    }
+    let _ = dfs(["umount", maker.to_str().unwrap()]).expect_ok("umount");
+    let listing = fs::read_dir(cluster.mount.join("large")).unwrap();
+    let paths: Vec<_> = listing.map(|entry| entry.unwrap().path()).collect();
+    let before = metadata_requests(&cluster);
+    for path in &paths {
+        fs::rename(path, path.with_extension("old")).unwrap();
+    }
+    let made = metadata_requests(&cluster) - before;
+    assert!(made < f64::from(LARGE / 2), "{made} requests");
+    assert!(paths.iter().all(|path| path.with_extension("old").exists()));
+}
+
+#[test]
 fn what_is_fsynced_in_an_old_directory_survives_its_mount() {
     let mut cluster = DevCluster::up();
     old_tree(&mut cluster, "old");

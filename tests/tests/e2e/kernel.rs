@@ -35,7 +35,7 @@ fn random_programs_get_only_results_that_posix_allows() {
     assert!(start(&cluster, &mounts, ".", 1, 60).wait().unwrap().success());
 }
 
-/// Half of the time is spent in a volume, where a mount has no holds.
+/// Half of the time is spent in a volume.
 #[test]
 #[ignore = "long: cargo xtask long kernel"]
 fn random_programs_pass_while_servers_are_killed() {
