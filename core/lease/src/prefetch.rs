@@ -68,10 +68,12 @@ struct Reading {
     sweep: Sweep,
 }
 
-/// What changes of a directory's files have cost.
+/// What changes in a directory have cost, with the lookups while it was held.
 #[derive(Clone, Copy, Debug, Default)]
 struct Changing {
     requests: u64,
+    /// Changes of files in no known order.
+    unordered: u64,
     has_held: bool,
     pause: u32,
     pause_left: u32,
@@ -196,12 +198,14 @@ impl Prefetcher {
         cache: &NamespaceCache,
         is_held: impl Fn(InodeId) -> bool,
     ) -> Option<NamespaceRead> {
-        let directory = self.directories.get_mut(&inode)?;
         // The files of a held directory arrive with the holds on them.
         if is_held(inode) {
+            let directory = self.directory(inode);
+            directory.changing.requests += 1;
             directory.listed.visit(name, |amount| amount);
             return None;
         }
+        let directory = self.directories.get_mut(&inode)?;
         let leased = cache.directory(inode).filter(|(_, attributes)| may_list(attributes));
         let is_sweeping = leased.is_some_and(|(lease, _)| directory.is_sweeping(lease));
         let mut next = if is_sweeping {
@@ -308,7 +312,9 @@ impl Prefetcher {
     /// Whether to try the order of the listing now, although this mount has seen none. Several
     /// programs may share the work, as with `xargs -P`.
     pub fn tries_order(&mut self, directory: InodeId) -> bool {
-        self.directory(directory).changing.requests.is_multiple_of(SENT_PER_TRY)
+        let unordered = &mut self.directory(directory).changing.unordered;
+        *unordered += 1;
+        unordered.is_multiple_of(SENT_PER_TRY)
     }
 
     /// A request has got the hold on its file.

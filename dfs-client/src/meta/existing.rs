@@ -168,41 +168,38 @@ impl Session {
             let files = std::iter::once(name.clone()).chain(next).collect();
             Some(Wanted { files, others })
         };
-        let Some(attributes) = self.ahead.inner.lock().held.attributes(directory).cloned() else {
+        if !self.ahead.is_held(directory) {
             let next = self.prefetcher.lock().following((directory, name), HELD_FIRST);
             let others = if next.is_empty() { HELD_FIRST as u32 } else { 0 };
             return Ok(with(next, others));
-        };
+        }
         let Some(most) = self.prefetcher.lock().to_hold(directory) else {
             return Ok(None);
         };
         let next = self.prefetcher.lock().following((directory, name), most);
-        let is_rename = matches!(op, NamespaceOp::Rename { .. });
-        // An order says nothing about the new names of renames, and each would cost a lookup.
-        let is_due = |_: &_| {
-            if next.is_empty() {
-                self.prefetcher.lock().begins_listing(&attributes)
-            } else {
-                is_rename
-            }
-        };
-        let unlisted = self.ahead.inner.lock().held.begin_listing(directory);
-        if let Some(unlisted) = unlisted.filter(is_due) {
-            let names = self.all_names(directory, deadline).await?;
-            self.ahead.inner.lock().held.listed(unlisted, &names);
-        }
         if !next.is_empty() {
             return Ok(with(next, 0));
         }
+        self.list_if_due(directory, deadline).await?;
         let next = self.ahead.inner.lock().held.not_held(directory, name, most);
         if next.is_none() && self.prefetcher.lock().tries_order(directory) {
             return Ok(with(Vec::new(), most as u32));
         }
         // A rename that is sent ends the hold on the directory.
-        Ok(next.or(is_rename.then(Vec::new)).and_then(|next| with(next, 0)))
+        let alone = matches!(op, NamespaceOp::Rename { .. }).then(Vec::new);
+        Ok(next.or(alone).and_then(|next| with(next, 0)))
     }
 
-    async fn all_names(&self, inode: InodeId, deadline: Instant) -> Result<Vec<(ValidName, InodeId)>> {
+    /// Gets all names of a large held directory, once requests for single ones have cost enough.
+    pub(super) async fn list_if_due(&self, inode: InodeId, deadline: Instant) -> Result<()> {
+        let unlisted = {
+            let held = &self.ahead.inner.lock().held;
+            held.begin_listing(inode).zip(held.attributes(inode).cloned())
+        };
+        let Some((unlisted, _)) = unlisted.filter(|(_, it)| self.prefetcher.lock().begins_listing(it)) else {
+            return Ok(());
+        };
+        let deadline = deadline.min(Instant::now() + ANSWER_TIME);
         let (mut all, mut cookie, limit) = (Vec::new(), 0, NAMES_MAX as u32);
         loop {
             let read = NamespaceRead::ReadNames { inode, cookie, limit };
@@ -211,9 +208,11 @@ impl Session {
             };
             let last = names.last().map(|entry| entry.cookie).filter(|_| !end);
             all.extend(names.into_iter().map(|entry| (entry.name, entry.inode)));
-            let Some(last) = last else { return Ok(all) };
+            let Some(last) = last else { break };
             cookie = last;
         }
+        self.ahead.inner.lock().held.listed(unlisted, &all);
+        Ok(())
     }
 
     /// Asks where the new name of a rename leads. The table learns from the answer.

@@ -31,6 +31,11 @@ impl Session {
             if let Some(answers) = reads.iter().map(|read| self.known(read)).collect() {
                 return Ok(answers);
             }
+            if let [NamespaceRead::Lookup { parent, .. }] = reads[..]
+                && let Err(error) = self.list_if_due(parent, deadline).await
+            {
+                tracing::debug!(%error, "the names in inode {parent} stay unknown");
+            }
             let shortcuts: Vec<_> = reads.iter().map(|read| self.shortcut(read.clone())).collect();
             let answers = self.read_from_leader(shortcuts.clone(), deadline).await?;
             // This mount may have given the name to another inode in the meantime.
