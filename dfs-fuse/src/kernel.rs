@@ -220,7 +220,16 @@ impl Kernel {
                         .locked()
                         .is_some_and(|(page, _)| page.contains(&(length_bytes - 1)))
             };
-            unless_locked(move || notifications::extend(&device, inode, length_bytes), is_locked).await;
+            let is_truncated = file.may_exceed(length_bytes);
+            let extend = move || {
+                notifications::extend(&device, inode, length_bytes);
+                // That leaves an empty last page. Read-ahead would skip it and ask for the next one,
+                // and the kernel would take that offset for the end.
+                if is_truncated {
+                    notifications::drop_pages(&device, inode, length_bytes - 1..length_bytes);
+                }
+            };
+            unless_locked(extend, is_locked).await;
         }
     }
 }

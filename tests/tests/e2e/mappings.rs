@@ -55,6 +55,18 @@ with open(f"{here}/appended", "a+b") as file:
     mapped.flush()
 with open(f"{there}/appended", "rb") as file: expect(file.read() == bytes(7) + b"\t" + bytes(4088), "appended: misplaced")
 
+# After another mount's truncation, the read-ahead of a page fault must not set a wrong length.
+for number in range(20):
+    name = f"shortened{number}"
+    mine, other = (os.open(f"{root}/{name}", os.O_CREAT | os.O_RDWR) for root in (here, there))
+    os.ftruncate(mine, 12289)
+    with mmap.mmap(mine, 0) as mapped:
+        mapped[0] = 1
+        os.ftruncate(other, 10085)
+        mapped[1591] = 2
+        expect(os.lseek(mine, 0, os.SEEK_END) == 10085, f"{name}: a wrong length")
+    for each in (mine, other): os.close(each)
+
 # A kernel writes back no page during a truncation, and each mount waits for the other's pages.
 maps = new("truncated", "r+b")
 began, child = time.time(), os.fork()
