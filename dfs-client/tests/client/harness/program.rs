@@ -442,7 +442,16 @@ impl Author {
             let write = self.write_step(m, h);
             steps.extend([fsync, write]);
         }
-        let ms = self.dice.between(480, 1_400) as u32;
+        let mut ms = self.dice.between(480, 1_400) as u32;
+        if self.dice.one_in(2) {
+            // Otherwise the length follows the data within milliseconds.
+            steps.push(Step::Cut {
+                m,
+                cable: Cable::Group,
+                ms: 800,
+            });
+            ms = ms.min(750);
+        }
         steps.push(Step::Wait { ms });
         steps.push(Step::Kill { m });
         if self.dice.one_in(3) {
