@@ -223,8 +223,8 @@ impl Kernel {
             let is_truncated = file.may_exceed(length_bytes);
             let extend = move || {
                 notifications::extend(&device, inode, length_bytes);
-                // That leaves an empty last page. Read-ahead would skip it and ask for the next one,
-                // and the kernel would take that offset for the end.
+                // That leaves an empty last page. Read-ahead would skip it and ask for the next
+                // one, and the kernel would take that offset for the end.
                 if is_truncated {
                     notifications::drop_pages(&device, inode, length_bytes - 1..length_bytes);
                 }

@@ -210,6 +210,8 @@ fn files_of_a_listed_directory_are_renamed_in_its_order_without_a_request_for_ea
         File::create_new(maker.join(format!("large/{number}"))).unwrap();
     }
     let _ = dfs(["umount", maker.to_str().unwrap()]).expect_ok("umount");
+    // Nobody gets a hold on what another mount has just changed.
+    thread::sleep(Duration::from_millis(2_200));
     let listing = fs::read_dir(cluster.mount.join("large")).unwrap();
     let paths: Vec<_> = listing.map(|entry| entry.unwrap().path()).collect();
     let before = metadata_requests(&cluster);

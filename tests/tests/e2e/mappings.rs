@@ -7,7 +7,7 @@ use dfs_tests::{DevCluster, run};
 
 /// Prints a line for each broken promise. The arguments are one directory on two mounts.
 const PROGRAM: &str = r#"
-import fcntl, mmap, os, sys, time
+import ctypes, fcntl, mmap, os, sys, time
 here, there = sys.argv[1:]
 
 def new(name, how):
@@ -56,15 +56,20 @@ with open(f"{here}/appended", "a+b") as file:
 with open(f"{there}/appended", "rb") as file: expect(file.read() == bytes(7) + b"\t" + bytes(4088), "appended: misplaced")
 
 # After another mount's truncation, the read-ahead of a page fault must not set a wrong length.
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
 for number in range(20):
     name = f"shortened{number}"
     mine, other = (os.open(f"{root}/{name}", os.O_CREAT | os.O_RDWR) for root in (here, there))
+    # Python maps nothing beyond the end.
+    address = libc.mmap(None, ctypes.c_size_t(65536), 3, mmap.MAP_SHARED, mine, ctypes.c_long(0))
     os.ftruncate(mine, 12289)
-    with mmap.mmap(mine, 0) as mapped:
-        mapped[0] = 1
-        os.ftruncate(other, 10085)
-        mapped[1591] = 2
-        expect(os.lseek(mine, 0, os.SEEK_END) == 10085, f"{name}: a wrong length")
+    ctypes.memset(address, 1, 20)
+    os.lseek(other, 0, os.SEEK_END)
+    os.ftruncate(other, 10085)
+    ctypes.memset(address + 1591, 2, 20)
+    expect(os.lseek(mine, 0, os.SEEK_END) == 10085, f"{name}: a wrong length")
+    libc.munmap(ctypes.c_void_p(address), ctypes.c_size_t(65536))
     for each in (mine, other): os.close(each)
 
 # A kernel writes back no page during a truncation, and each mount waits for the other's pages.
