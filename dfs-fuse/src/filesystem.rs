@@ -85,6 +85,8 @@ impl Filesystem for Adapter {
         capabilities::negotiate(config, self.lists);
         let expires_names = config.capabilities().contains(InitFlags::FUSE_HAS_EXPIRE_ONLY);
         self.kernel.expires_names.store(expires_names, Ordering::Release);
+        let maps = config.capabilities().contains(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
+        self.kernel.maps_direct_handles.store(maps, Ordering::Release);
         Ok(())
     }
 

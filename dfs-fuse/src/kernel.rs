@@ -67,6 +67,8 @@ pub(crate) struct Kernel {
     lookup_threads: [AtomicU32; LOOKUP_THREADS],
     /// The kernel has `FUSE_HAS_EXPIRE_ONLY`.
     pub(crate) expires_names: AtomicBool,
+    /// It has `FUSE_DIRECT_IO_ALLOW_MMAP`.
+    pub(crate) maps_direct_handles: AtomicBool,
     pub(crate) files: Arc<OpenFiles>,
     pub(crate) recent: Arc<Recent>,
 }
@@ -90,6 +92,7 @@ impl Kernel {
             lookups: AtomicU32::new(0),
             lookup_threads: Default::default(),
             expires_names: AtomicBool::new(false),
+            maps_direct_handles: AtomicBool::new(false),
             files: Arc::default(),
             recent: Arc::default(),
         }

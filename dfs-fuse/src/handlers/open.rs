@@ -1,6 +1,7 @@
 //! Opening, creating and closing files.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use dfs_client::{IfExists, OpenMode};
 use dfs_common::wire::namespace::{Attributes, FileKind};
@@ -270,9 +271,15 @@ impl Handlers {
                 opened
             })
         };
+        let maps_direct_handles = self.answers.kernel.maps_direct_handles.load(Ordering::Acquire);
         self.requests.serve(subject, work, move |result| match result {
             Ok(opened) => opened.send(|opened, handle| {
                 let mut flags = convert::handle_flags(mode);
+                // Otherwise the kernel continues a short direct read from its pages, up to a length
+                // that may be from before another mount's truncation.
+                if mode.direct && !mode.write && maps_direct_handles {
+                    flags |= FopenFlags::FOPEN_DIRECT_IO;
+                }
                 if opened.keeps_pages && !(mode.read && times.is_due(&opened.attributes)) {
                     flags |= FopenFlags::FOPEN_KEEP_CACHE;
                 }
