@@ -453,10 +453,8 @@ impl Held {
         };
         match self.keeping_filters(op, |held| held.make(setting, caller, op)) {
             Ok(foreseen) => Outcome::Foreseen(Box::new(foreseen)),
-            // The group may first refuse a user for a reason that the table cannot see.
-            Err(Outcome::Refused(_)) if self.actor.is_some() && matches!(op, NamespaceOp::Rename { .. }) => {
-                Outcome::NotHere
-            }
+            // The group may first refuse the caller for a reason that the table cannot see.
+            Err(Outcome::Refused(ErrorCode::Exists)) if matches!(op, NamespaceOp::Rename { .. }) => Outcome::NotHere,
             Err(outcome) => outcome,
         }
     }
