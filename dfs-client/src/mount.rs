@@ -118,8 +118,8 @@ pub(crate) struct Files {
     /// The last attributes of written files that nobody has open, and the session that wrote them.
     just_written: LruCache<InodeId, (SessionId, Attributes)>,
     next_handle: u64,
-    /// The value of `Session::untrue` at the last [`Mount::forget_foreseen`].
-    untrue: u64,
+    /// The value of `Session::mispredictions` at the last [`Mount::forget_foreseen`].
+    mispredictions: u64,
 }
 
 impl Files {
@@ -236,7 +236,7 @@ impl Mount {
                 closed: LruCache::new(REMEMBERED),
                 just_written: LruCache::new(JUST_WRITTEN),
                 next_handle: 1,
-                untrue: 0,
+                mispredictions: 0,
             }),
             background: Mutex::default(),
             locks: Locks::default(),
@@ -280,13 +280,13 @@ impl Mount {
             self.session.keys.note_volume(&attributes);
             return attributes;
         }
-        let (session, untrue) = (self.session.id(), self.session.untrue());
+        let (session, mispredictions) = (self.session.id(), self.session.mispredictions());
         let files = self.files.lock();
         let Some(file) = files.open.get(&attributes.inode).cloned() else {
             // What was remembered before a change had another outcome may never have happened.
             let newer = files
                 .newer_than(&attributes, session)
-                .filter(|_| files.untrue == untrue);
+                .filter(|_| files.mispredictions == mispredictions);
             return newer.cloned().unwrap_or(attributes);
         };
         drop(files);
@@ -421,9 +421,9 @@ impl Mount {
     /// Drops what this mount knows of files because of changes whose outcome at the group was not
     /// the one that it had shown.
     pub(crate) fn forget_foreseen(&self) {
-        let untrue = self.session.untrue();
+        let mispredictions = self.session.mispredictions();
         let mut files = self.files.lock();
-        if std::mem::replace(&mut files.untrue, untrue) == untrue {
+        if std::mem::replace(&mut files.mispredictions, mispredictions) == mispredictions {
             return;
         }
         files.just_written.clear();

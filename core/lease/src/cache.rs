@@ -3,8 +3,8 @@
 //! Invariant: while the mount's leases last, the cache has what the leader would answer, except for
 //! this mount's own changes that are still under way.
 //!
-//! An answer is cached only if nothing newer can have overtaken it: neither a recall
-//! ([`Grant::recalls`]) nor a change of this mount's own ([`NamespaceCache::asking`]).
+//! An answer is cached only for inodes that were neither recalled nor changed by this mount since
+//! the question was sent.
 
 use std::cmp::Ordering;
 use std::num::NonZeroUsize;
@@ -16,10 +16,11 @@ use dfs_common::wire::namespace::{
 };
 use dfs_common::{Error, ErrorCode, InodeId, Result, ValidName};
 use lru::LruCache;
+use rustc_hash::FxHashSet;
 
-use crate::answers::is_certain;
+use crate::answers::{is_certain, subjects};
 use crate::listings::{Listings, Page};
-use crate::recent::{Mark, RecentChanges};
+use crate::sequence::{EventLog, Sequence, Stamp};
 
 /// Maximum number of cached inodes: some 30 MiB with their names.
 const INODES: NonZeroUsize = NonZeroUsize::new(1 << 16).unwrap();
@@ -52,9 +53,12 @@ struct Name {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DirectoryLease(u64);
 
-/// The moment before a request was sent.
-#[derive(Clone, Copy, Debug)]
-pub struct Asked(Mark);
+/// What outdates an answer about an inode.
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum Event {
+    Recall(InodeId),
+    OwnChange(InodeId),
+}
 
 /// What the leader answered to a change.
 #[derive(Clone, Copy, Debug)]
@@ -88,32 +92,33 @@ pub struct NamespaceCache {
     run: LeaseRun,
     /// Number of the last recall that was carried out in this run.
     recalls: u64,
-    /// The same without callbacks, which outdate no answer.
-    outdating: u64,
     known: LruCache<InodeId, Known>,
     names: LruCache<(InodeId, ValidName), Name>,
     listings: Listings,
     next_number: u64,
-    /// This mount's own changes.
-    own: RecentChanges,
+    events: EventLog<Event>,
 }
 
 impl Default for NamespaceCache {
     fn default() -> Self {
-        Self {
-            run: LeaseRun::default(),
-            recalls: 0,
-            outdating: 0,
-            known: LruCache::new(INODES),
-            names: LruCache::new(NAMES),
-            listings: Listings::default(),
-            next_number: 0,
-            own: RecentChanges::default(),
-        }
+        Self::new(Sequence::default())
     }
 }
 
 impl NamespaceCache {
+    #[must_use]
+    pub fn new(sequence: Sequence) -> Self {
+        Self {
+            run: LeaseRun::default(),
+            recalls: 0,
+            known: LruCache::new(INODES),
+            names: LruCache::new(NAMES),
+            listings: Listings::default(),
+            next_number: 0,
+            events: EventLog::new(sequence),
+        }
+    }
+
     /// The run of its leases and the last recall that was carried out: what a request for recalls
     /// states.
     #[must_use]
@@ -135,22 +140,22 @@ impl NamespaceCache {
                 for inode in recalls.inodes.iter().filter(|_| !planted::is(Bug::RecallIgnored)) {
                     self.known.pop(inode);
                 }
+                let written = recalls.write_leases.iter().map(|recall| recall.inode);
+                let held = recalls.holds.iter().map(|recall| recall.inode);
+                let recalled = recalls.inodes.iter().copied().chain(written).chain(held);
+                self.events.record(recalled.map(Event::Recall));
                 RunHeard::Same
             }
             Ordering::Greater => {
                 if !planted::is(Bug::CacheOutlivesRun) {
                     self.clear();
                 }
+                self.events.record_all();
                 self.run = recalls.run;
                 RunHeard::Next
             }
         };
         self.recalls = recalls.number;
-        let is_only_callbacks =
-            !recalls.callbacks.is_empty() && recalls.inodes.is_empty() && recalls.write_leases.is_empty();
-        if heard == RunHeard::Next || !is_only_callbacks {
-            self.outdating = recalls.number;
-        }
         heard
     }
 
@@ -158,37 +163,40 @@ impl NamespaceCache {
     pub fn clear(&mut self) {
         self.run = LeaseRun::default();
         self.recalls = 0;
-        self.outdating = 0;
+
         self.known.clear();
         self.names.clear();
         self.listings.clear();
     }
 
-    /// To be called before a request is sent whose answer may be cached.
+    /// The stamp for a request that is sent now.
     #[must_use]
-    pub const fn asking(&self) -> Asked {
-        Asked(self.own.mark())
+    pub fn now(&self) -> Stamp {
+        self.events.now()
     }
 
-    fn allows(&self, grant: &Grant) -> bool {
-        grant.run == self.run && (grant.recalls >= self.outdating || planted::is(Bug::CrossedAnswerCached))
+    /// The inodes among these whose lease came with an answer, and has not been recalled since.
+    fn leased(&self, asked: Stamp, grant: &Grant, inodes: impl Iterator<Item = InodeId>) -> FxHashSet<InodeId> {
+        let is_granted = |inode| !grant.except.contains(&inode) || planted::is(Bug::ExceptionIgnored);
+        let is_crossed =
+            |inode| self.events.has_since(asked, &Event::Recall(inode)) && !planted::is(Bug::CrossedAnswerCached);
+        inodes
+            .filter(|&inode| grant.run == self.run && is_granted(inode) && !is_crossed(inode))
+            .collect()
     }
 
     /// Caches answers to questions. `is_held`: inodes that this mount changes by itself, without
     /// the leader; what the leader knows of them is out of date.
     pub fn learn<'a>(
         &mut self,
-        asked: Asked,
+        asked: Stamp,
         grant: &Grant,
         answers: impl IntoIterator<Item = (&'a NamespaceRead, &'a Result<NamespaceAnswer>)>,
         is_held: impl Fn(InodeId) -> bool,
     ) {
-        if !self.allows(grant) {
-            return;
-        }
-        let is_granted = |inode| !grant.except.contains(&inode) || planted::is(Bug::ExceptionIgnored);
-        let may = |inode: InodeId| is_granted(inode) && !is_held(inode);
         for (read, answer) in answers {
+            let leased = self.leased(asked, grant, subjects(read, answer));
+            let may = |inode: InodeId| leased.contains(&inode) && !is_held(inode);
             match (read, answer) {
                 (NamespaceRead::Lookup { parent, name }, Ok(NamespaceAnswer::Attributes(attributes))) => {
                     if may(*parent) {
@@ -248,7 +256,7 @@ impl NamespaceCache {
 
     fn learn_entries(
         &mut self,
-        asked: Asked,
+        asked: Stamp,
         directory: InodeId,
         entries: &[DirectoryEntry],
         may: impl Fn(InodeId) -> bool,
@@ -265,7 +273,7 @@ impl NamespaceCache {
 
     fn learn_listing(
         &mut self,
-        asked: Asked,
+        asked: Stamp,
         directory: InodeId,
         page: Page<impl Iterator<Item = ListedName>>,
         may: impl Fn(InodeId) -> bool,
@@ -281,7 +289,7 @@ impl NamespaceCache {
     /// change took effect.
     pub fn changed(
         &mut self,
-        asked: Asked,
+        asked: Stamp,
         op: &NamespaceOp,
         answer: Option<Changed<'_>>,
         is_held: impl Fn(InodeId) -> bool,
@@ -311,8 +319,9 @@ impl NamespaceCache {
         }
         touched.sort_unstable();
         touched.dedup();
-        let grant = answer.grant.filter(|grant| !answer.repeated && self.allows(grant));
-        let may = |inode: InodeId| grant.is_some_and(|grant| !grant.except.contains(&inode)) && !is_held(inode);
+        let grant = answer.grant.filter(|_| !answer.repeated);
+        let leased = grant.map(|grant| self.leased(asked, grant, touched.iter().copied()));
+        let may = |inode: InodeId| leased.as_ref().is_some_and(|leased| leased.contains(&inode)) && !is_held(inode);
         for &inode in &touched {
             let present = answer.present.iter().find(|attributes| attributes.inode == inode);
             if is_held(inode) {
@@ -338,9 +347,7 @@ impl NamespaceCache {
         {
             self.put_name(asked, parent, name, inode);
         }
-        for inode in touched {
-            self.own.note(inode);
-        }
+        self.events.record(touched.into_iter().map(Event::OwnChange));
     }
 
     /// Updates the cache after the leader has refused a change. The reason may be another change by
@@ -349,7 +356,7 @@ impl NamespaceCache {
         for (parent, name) in op.names() {
             self.names.pop(&(parent, name.clone()));
             self.listings.forget(parent);
-            self.own.note(parent);
+            self.events.record([Event::OwnChange(parent)]);
         }
     }
 
@@ -361,8 +368,8 @@ impl NamespaceCache {
     }
 
     /// The entry of an inode, unless this mount changed it after the question was sent.
-    fn entry(&mut self, asked: Asked, inode: InodeId) -> Option<&mut Known> {
-        if self.own.changed_since(asked.0, inode) {
+    fn entry(&mut self, asked: Stamp, inode: InodeId) -> Option<&mut Known> {
+        if self.events.has_since(asked, &Event::OwnChange(inode)) {
             return None;
         }
         Some(self.entry_of(inode))
@@ -381,12 +388,12 @@ impl NamespaceCache {
         })
     }
 
-    fn put(&mut self, asked: Asked, attributes: &Attributes) {
+    fn put(&mut self, asked: Stamp, attributes: &Attributes) {
         let inode = attributes.inode;
         let known = self.known.peek(&inode).and_then(|known| known.attributes.as_ref());
         let is_newest = match known {
             Some(known) => known.change <= attributes.change,
-            None => !self.own.changed_since(asked.0, inode),
+            None => !self.events.has_since(asked, &Event::OwnChange(inode)),
         };
         if is_newest {
             self.entry_of(inode).attributes = Some(attributes.clone());
@@ -394,7 +401,7 @@ impl NamespaceCache {
     }
 
     /// Caches what a name in `parent` has led to. Each listing of a directory needs its parent.
-    fn put_child(&mut self, asked: Asked, parent: InodeId, attributes: &Attributes) {
+    fn put_child(&mut self, asked: Stamp, parent: InodeId, attributes: &Attributes) {
         self.put(asked, attributes);
         if attributes.kind == FileKind::Directory
             && let Some(known) = self.entry(asked, attributes.inode)
@@ -403,7 +410,7 @@ impl NamespaceCache {
         }
     }
 
-    fn put_name(&mut self, asked: Asked, parent: InodeId, name: &ValidName, inode: Option<InodeId>) {
+    fn put_name(&mut self, asked: Stamp, parent: InodeId, name: &ValidName, inode: Option<InodeId>) {
         if let Some(directory) = self.entry(asked, parent).map(|known| known.number) {
             self.names.put((parent, name.clone()), Name { directory, inode });
         }
@@ -510,6 +517,6 @@ impl NamespaceCache {
     /// This mount has changed the inode by itself, without the leader.
     pub fn forget(&mut self, inode: InodeId) {
         self.known.pop(&inode);
-        self.own.note(inode);
+        self.events.record([Event::OwnChange(inode)]);
     }
 }

@@ -27,7 +27,7 @@ use dfs_common::{InodeId, SessionId, VolumeId};
 
 use crate::access::Access;
 use crate::grant::KEPT;
-use crate::recent::{Mark, RecentChanges};
+use crate::sequence::{EventLog, Stamp};
 use crate::sharing::Sharing;
 
 use epoch::Holds;
@@ -83,7 +83,7 @@ pub struct Claim {
     by: SessionId,
     access: Access,
     inodes: Vec<InodeId>,
-    since: Mark,
+    since: Stamp,
     /// Another session had a lease on one of the inodes, or may have one from an earlier term.
     disturbs: bool,
 }
@@ -105,7 +105,7 @@ impl Claim {
 #[derive(Clone, Copy, Debug)]
 pub struct ReadMark {
     term: u64,
-    mark: Mark,
+    mark: Stamp,
 }
 
 /// What an access has to wait for.
@@ -132,7 +132,7 @@ pub struct LeaseTable {
     unheard: BTreeSet<SessionId>,
     sessions: BTreeMap<SessionId, Holder>,
     inodes: BTreeMap<InodeId, Leased>,
-    changes: RecentChanges,
+    changes: EventLog<InodeId>,
     cooling: VecDeque<(u64, InodeId)>,
     sharing: Sharing,
     holds: BTreeMap<SessionId, Holds>,
@@ -171,7 +171,7 @@ impl LeaseTable {
                 .collect(),
             sessions: BTreeMap::new(),
             inodes: BTreeMap::new(),
-            changes: RecentChanges::default(),
+            changes: EventLog::default(),
             cooling: VecDeque::new(),
             sharing: Sharing::default(),
             holds: BTreeMap::new(),
@@ -326,10 +326,10 @@ impl LeaseTable {
 
     /// To be called before state is read, for [`LeaseTable::grant`].
     #[must_use]
-    pub const fn reading(&self) -> ReadMark {
+    pub fn reading(&self) -> ReadMark {
         ReadMark {
             term: self.term,
-            mark: self.changes.mark(),
+            mark: self.changes.now(),
         }
     }
 
@@ -356,7 +356,7 @@ impl LeaseTable {
             let is_busy = (leased.is_changing() && !planted::is(Bug::GrantDuringChange))
                 || leased.writer.is_some_and(|writer| writer.session != session)
                 || leased.cooling_until_ms > now_ms
-                || self.changes.changed_since(since.mark, inode);
+                || self.changes.has_since(since.mark, &inode);
             if is_busy {
                 if leased.is_idle(now_ms) {
                     self.inodes.remove(&inode);
@@ -387,7 +387,6 @@ impl LeaseTable {
                 term: self.term,
                 number: holder.run,
             },
-            recalls: holder.recalls,
             except,
         })
     }
@@ -439,7 +438,7 @@ impl LeaseTable {
             by,
             access,
             inodes: inodes.into_iter().collect(),
-            since: self.changes.mark(),
+            since: self.changes.now(),
             disturbs,
         }
     }
@@ -557,7 +556,7 @@ impl LeaseTable {
         let changes = claim.access != Access::Read;
         let mut is_alone = true;
         for &inode in &claim.inodes {
-            is_alone &= !self.changes.changed_since(claim.since, inode);
+            is_alone &= !self.changes.has_since(claim.since, &inode);
             let leased = self.inodes.entry(inode).or_default();
             is_alone &= leased.changes == 1;
             leased.end(claim.access, claim.number);
@@ -570,7 +569,7 @@ impl LeaseTable {
             }
         }
         if changes {
-            claim.inodes.iter().for_each(|&inode| self.changes.note(inode));
+            self.changes.record(claim.inodes.iter().copied());
         }
         while let Some(&(until_ms, inode)) = self.cooling.front()
             && (until_ms <= now_ms || self.cooling.len() > COOLING_MAX)

@@ -119,13 +119,13 @@ impl Truth {
 
 #[derive(Debug)]
 struct Asking {
-    asked: Asked,
+    asked: crate::Stamp,
     read: NamespaceRead,
 }
 
 #[derive(Debug)]
 struct Changing {
-    asked: Asked,
+    asked: crate::Stamp,
     op: NamespaceOp,
     /// The answer to the first attempt, which was lost.
     first: Option<Result<NamespaceChange>>,
@@ -286,14 +286,14 @@ impl World {
             }
             return;
         }
-        let asked = mount.cache.asking();
+        let asked = mount.cache.now();
         self.steps.push((at, Step::Read(Asking { asked, read })));
     }
 
     fn change(&mut self, at: usize, op: NamespaceOp) {
         let mount = &mut self.mounts[at];
         mount.changing += 1;
-        let asked = mount.cache.asking();
+        let asked = mount.cache.now();
         self.steps.push((at, Step::Change(Changing { asked, op, first: None })));
     }
 
@@ -702,15 +702,15 @@ fn an_answer_from_before_an_own_change_is_not_cached() {
     let question = join(&mut table, 0, 5_000, &[]);
     let mut cache = NamespaceCache::default();
     cache.recall(&table.answer(5_000, question.session));
-    let asked = cache.asking();
+    let asked = cache.now();
     let mark = table.reading();
     let grant = table.grant(5_000, question.session, mark, FILES).unwrap();
     // It overtakes the read, and nobody knows whether it took effect.
-    cache.changed(cache.asking(), &chmod, None, |_| false);
+    cache.changed(cache.now(), &chmod, None, |_| false);
     let old = Ok(NamespaceAnswer::Attributes(attributes(FILES[0], 1)));
     cache.learn(asked, &grant, [(&read, &old)], |_| false);
     assert_eq!(cache.read(&read), None);
-    cache.learn(cache.asking(), &grant, [(&read, &old)], |_| false);
+    cache.learn(cache.now(), &grant, [(&read, &old)], |_| false);
     assert_eq!(cache.read(&read), Some(old));
 }
 
@@ -742,7 +742,7 @@ fn what_an_ended_session_was_told_is_void_in_the_next_one() {
     cache.recall(&table.answer(5_000, new.session));
     let read = NamespaceRead::GetAttributes { inode: FILES[0] };
     let late = Ok(NamespaceAnswer::Attributes(attributes(FILES[0], 1)));
-    cache.learn(cache.asking(), &grant, [(&read, &late)], |_| false);
+    cache.learn(cache.now(), &grant, [(&read, &late)], |_| false);
     assert_eq!(cache.read(&read), None);
 }
 

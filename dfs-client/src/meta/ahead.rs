@@ -12,7 +12,6 @@
 //! is empty, so nobody ever sees changes out of order.
 
 mod changing;
-mod last_changes;
 mod overtaking;
 mod recalls;
 mod reporting;
@@ -28,17 +27,16 @@ use dfs_common::wire::meta::{Premise, Reservation};
 use dfs_common::wire::namespace::{
     Attributes, Caller, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
-use dfs_common::{Error, Hold, HoldEpoch, InodeId, Place, Result, SessionId, ValidName};
+use dfs_common::{Error, Hold, HoldEpoch, InodeId, Result, SessionId, ValidName};
+use dfs_lease::{EventLog, Sequence, Stamp};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::held::{Departed, Foreseen, Held, Known, Ticket};
+use super::held::{Departed, Foreseen, Held, Known};
 use super::reason::Reason;
 use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
-
-use last_changes::LastChanges;
 
 /// Changes that may wait to be reported. Callers with further changes wait for room.
 const MAX_QUEUED: usize = 512;
@@ -82,6 +80,7 @@ pub(super) enum Own {
 /// One change that its caller has seen and the group has not.
 #[derive(Debug)]
 struct Entry {
+    stamp: Stamp,
     caller: Caller,
     op: NamespaceOp,
     foreseen: Foreseen,
@@ -107,9 +106,12 @@ pub(super) struct Inner {
     pub(super) held: Held,
     pub(super) requests: Requests,
     queue: VecDeque<Entry>,
-    /// Number of changes queued so far.
-    queued: u64,
-    last_changes: LastChanges,
+    /// The last change that was queued.
+    queued: Stamp,
+    /// A caller waits for the changes up to this one.
+    wanted: Stamp,
+    /// The inodes that changes made here were about.
+    changed: EventLog<InodeId>,
     /// Number of changes made here so far to inodes that this mount did not create.
     changes_of_existing: u64,
     /// Inode numbers have been requested: changes of held inodes wait.
@@ -124,7 +126,7 @@ pub(super) struct Inner {
     pub(super) yielding: bool,
     refusals: Refusals,
     /// Number of changes whose outcome at the group was not the one that this mount had shown.
-    untrue: u64,
+    mispredictions: u64,
 }
 
 impl Inner {
@@ -143,11 +145,9 @@ impl Inner {
 pub(super) struct Ahead {
     pub(super) inner: Mutex<Inner>,
     work: Notify,
-    /// A caller waits for the changes up to this number.
-    wanted_to: AtomicU64,
     urgent: Notify,
-    /// Number of changes answered so far, successfully or not.
-    reported: watch::Sender<u64>,
+    /// The last change that was answered, successfully or not.
+    reported: watch::Sender<Stamp>,
     /// Ticks when changes that wait for the end of a pause, for the lease or for a hold can be
     /// tried again.
     pub(super) resumed: watch::Sender<u64>,
@@ -160,52 +160,31 @@ pub(super) struct Ahead {
     contact_ms: AtomicU64,
 }
 
-/// A creation in flight whose answer may grant a hold.
+/// A request in flight whose answer may grant holds.
 pub(super) struct Sending<'a> {
     ahead: &'a Ahead,
     pub(super) epoch: HoldEpoch,
-    ticket: Ticket,
-    done: bool,
+    sent: Stamp,
 }
 
 impl Sending<'_> {
-    pub(super) fn answered(mut self, op: &NamespaceOp, change: &NamespaceChange, list: ListGrant) {
-        self.done = true;
-        let created = match (op, change) {
-            (
-                NamespaceOp::Create { parent, name, .. }
-                | NamespaceOp::Mkdir { parent, name, .. }
-                | NamespaceOp::Symlink { parent, name, .. },
-                NamespaceChange::Entry {
-                    attributes, held: true, ..
-                },
-            ) => Some(((*parent, name), attributes, list)),
-            _ => None,
-        };
-        self.finish(created);
+    pub(super) fn answered(self, op: &NamespaceOp, change: &NamespaceChange, list: ListGrant) {
+        if let (
+            Some(place),
+            NamespaceChange::Entry {
+                attributes, held: true, ..
+            },
+        ) = (op.names().next(), change)
+        {
+            let held = &mut self.ahead.inner.lock().held;
+            held.hold_created((self.epoch, self.sent), place, attributes, list);
+        }
     }
 
     /// The answer to a request for existing inodes. Returns whether more is held now.
-    pub(super) fn holds(mut self, found: HeldDirectory) -> bool {
-        self.done = true;
+    pub(super) fn holds(self, found: HeldDirectory) -> bool {
         let mut inner = self.ahead.inner.lock();
-        inner.held.hold_existing((self.epoch, self.ticket), found)
-    }
-
-    fn finish(&self, created: Option<(Place<'_>, &Attributes, ListGrant)>) {
-        self.ahead
-            .inner
-            .lock()
-            .held
-            .answered((self.epoch, self.ticket), created);
-    }
-}
-
-impl Drop for Sending<'_> {
-    fn drop(&mut self) {
-        if !self.done {
-            self.finish(None);
-        }
+        inner.held.hold_existing((self.epoch, self.sent), found)
     }
 }
 
@@ -253,13 +232,17 @@ impl Drop for Leaving<'_> {
 }
 
 impl Ahead {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(sequence: &Sequence) -> Self {
         Self {
-            inner: Mutex::new(Inner::default()),
+            inner: Mutex::new(Inner {
+                held: Held::new(sequence.clone()),
+                changed: EventLog::new(sequence.clone()),
+                ..Inner::default()
+            }),
             work: Notify::new(),
-            wanted_to: AtomicU64::new(0),
+
             urgent: Notify::new(),
-            reported: watch::Sender::new(0),
+            reported: watch::Sender::default(),
             resumed: watch::Sender::new(0),
             attention: Notify::new(),
             asking_for_inodes: tokio::sync::Mutex::default(),
@@ -333,12 +316,7 @@ impl Ahead {
         !inner.is_stopped() && reads.iter().all(|read| inner.held.is_unknown(read))
     }
 
-    /// The moment before questions are sent.
-    pub(super) fn asking(&self) -> u64 {
-        self.inner.lock().held.asking()
-    }
-
-    pub(super) fn learn(&self, asked: u64, reads: &[NamespaceRead], answers: &[Result<NamespaceAnswer>]) {
+    pub(super) fn learn(&self, asked: Stamp, reads: &[NamespaceRead], answers: &[Result<NamespaceAnswer>]) {
         let mut inner = self.inner.lock();
         for (read, answer) in reads.iter().zip(answers) {
             inner.held.learn(asked, read, answer);
@@ -409,24 +387,25 @@ impl Ahead {
 
     /// Begins a request whose answer may grant holds.
     pub(super) fn sending_any(&self) -> Option<Sending<'_>> {
-        let mut inner = self.inner.lock();
-        let epoch = inner.held.epoch().filter(|_| !inner.is_stopped())?;
-        let ticket = inner.held.sending();
+        let inner = self.inner.lock();
         Some(Sending {
             ahead: self,
-            epoch,
-            ticket,
-            done: false,
+            epoch: inner.held.epoch().filter(|_| !inner.is_stopped())?,
+            sent: inner.held.now(),
         })
     }
 
     /// Waits until the group has answered every change that was made locally before this call.
     pub(super) async fn wait_reported(&self, deadline: Instant) -> Result<()> {
-        let target = self.inner.lock().queued;
+        let target = {
+            let mut inner = self.inner.lock();
+            inner.wanted = inner.queued;
+            inner.queued
+        };
         if *self.reported.borrow() >= target {
             return Ok(());
         }
-        self.wanted_to.fetch_max(target, Ordering::AcqRel);
+
         self.urgent.notify_one();
         let mut reported = self.reported.subscribe();
         match tokio::time::timeout_at(deadline, reported.wait_for(|reported| *reported >= target)).await {
@@ -469,8 +448,8 @@ impl Ahead {
     }
 
     /// How many changes had another outcome at the group than this mount had shown.
-    pub(super) fn untrue(&self) -> u64 {
-        self.inner.lock().untrue
+    pub(super) fn mispredictions(&self) -> u64 {
+        self.inner.lock().mispredictions
     }
 
     /// Drops what is held, since its epoch is over.

@@ -13,7 +13,7 @@ use dfs_common::wire::lease::{RecallQuestion, Recalls};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, Place, Result, SessionId, ValidName};
-use dfs_lease::{Asked, Changed, NamespaceCache, RunHeard};
+use dfs_lease::{Changed, NamespaceCache, RunHeard, Stamp};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -43,7 +43,7 @@ pub(super) struct InProgress<'a> {
     session: &'a Session,
     op: &'a NamespaceOp,
     /// `None` once it has ended.
-    asked: Option<Asked>,
+    asked: Option<Stamp>,
 }
 
 impl InProgress<'_> {
@@ -75,7 +75,7 @@ impl Session {
         InProgress {
             session: self,
             op,
-            asked: Some(self.leases.asking()),
+            asked: Some(self.events.now()),
         }
     }
 

@@ -22,7 +22,6 @@ mod filters;
 mod listing;
 mod name_filter;
 mod names;
-mod overlaps;
 mod permissions;
 mod premise;
 mod returning;
@@ -38,15 +37,14 @@ use dfs_common::wire::namespace::{
 use dfs_common::{
     ChainTableId, Error, ErrorCode, HoldEpoch, InodeId, Owner, Place, SessionId, Timestamp, ValidName, VolumeId,
 };
+use dfs_lease::{EventLog, Sequence, Stamp};
 
 use super::opens::OpenSet;
 use crate::options::IfExists;
 use directory::Existing;
 use name_filter::NameFilter;
-use overlaps::{Overlaps, Scope};
 
 pub(crate) use directory::{Known, Missing, Target};
-pub(crate) use overlaps::Ticket;
 
 /// Inodes in the table, and names. When there are more, all are given up and a new epoch begins.
 const MAX_HELD: usize = 65_536;
@@ -125,6 +123,18 @@ impl From<ErrorCode> for Outcome {
     }
 }
 
+/// A part of the namespace about which an answer can be outdated.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Scope {
+    Inode(InodeId),
+    /// A name in a directory.
+    Name(InodeId, ValidName),
+    /// Which directories are in this one. Only a rename moves one elsewhere.
+    Children(InodeId),
+    /// The lookups in an existing directory, and of its own name.
+    Lookups(InodeId),
+}
+
 /// The inodes that left the table for one change; see `away`.
 #[derive(Debug)]
 pub(crate) struct Departed {
@@ -152,8 +162,6 @@ pub(crate) struct Held {
     names_only: BTreeSet<InodeId>,
     /// Requests for existing inodes in this epoch that the group has not refused.
     requested: usize,
-    /// Rises when something about a name in one of the `existing` directories becomes unknown.
-    unknown: u64,
     /// Changes that were sent and are not answered yet, by what they concern.
     under_way: BTreeMap<Scope, usize>,
     /// Inodes that come back with the answer to a change; see [`Departed`].
@@ -162,7 +170,7 @@ pub(crate) struct Held {
     parents: BTreeMap<InodeId, InodeId>,
     /// The targets of symlinks that were created here.
     targets: BTreeMap<InodeId, Vec<u8>>,
-    overlaps: Overlaps,
+    events: EventLog<Scope>,
     /// The newest first. They outlast an epoch that ends in order.
     filters: Vec<NameFilter>,
 
@@ -181,6 +189,13 @@ fn is_usable(attributes: &Attributes) -> bool {
 }
 
 impl Held {
+    pub(crate) fn new(sequence: Sequence) -> Self {
+        Self {
+            events: EventLog::new(sequence),
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn begin(&mut self, reservation: Reservation) {
         if self.epoch.is_some_and(|epoch| epoch != reservation.epoch) {
             self.clear();
@@ -252,27 +267,26 @@ impl Held {
         self.end
     }
 
-    /// Records that a creation is sent whose answer may grant a hold. The ticket must be passed to
-    /// [`Held::answered`].
-    pub(crate) const fn sending(&mut self) -> Ticket {
-        self.overlaps.begin()
+    /// The stamp for a request that is sent now.
+    pub(crate) fn now(&self) -> Stamp {
+        self.events.now()
     }
 
-    /// Ends such a creation. `created` is the new inode, if the answer granted a hold on it.
-    pub(crate) fn answered(
+    /// Takes in a new inode whose creation was sent, and brought a hold on it.
+    pub(crate) fn hold_created(
         &mut self,
-        (epoch, ticket): (HoldEpoch, Ticket),
-        created: Option<(Place<'_>, &Attributes, ListGrant)>,
+        (epoch, sent): (HoldEpoch, Stamp),
+        (parent, name): Place<'_>,
+        attributes: &Attributes,
+        list: ListGrant,
     ) {
-        if let Some(((parent, name), attributes, list)) = created
-            && self.epoch == Some(epoch)
+        if self.epoch == Some(epoch)
             && is_usable(attributes)
-            && self.is_untouched(ticket, &Scope::Inode(attributes.inode))
-            && !self.overlaps.is_touched(ticket, &Scope::Name(parent, name.clone()))
+            && self.is_untouched(sent, &Scope::Inode(attributes.inode))
+            && self.is_untouched(sent, &Scope::Name(parent, name.clone()))
         {
             self.add((parent, name), attributes.clone(), list);
         }
-        self.overlaps.end();
     }
 
     fn add(&mut self, (parent, name): Place<'_>, attributes: Attributes, list: ListGrant) {
@@ -333,7 +347,7 @@ impl Held {
     fn drop_inode(&mut self, inode: InodeId) {
         self.inodes.remove(&inode);
         self.away.remove(&inode);
-        self.overlaps.touch(Scope::Inode(inode));
+        self.events.record([Scope::Inode(inode)]);
     }
 
     fn drop_name(&mut self, parent: InodeId, name: &ValidName) {
@@ -341,7 +355,7 @@ impl Held {
             self.drop_inode(inode);
         }
         self.note_unknown((parent, name));
-        self.overlaps.touch(Scope::Name(parent, name.clone()));
+        self.events.record([Scope::Name(parent, name.clone())]);
     }
 
     /// The held inode that has this name. Nobody else can take the name away: for that, the inode
@@ -453,8 +467,6 @@ impl Held {
         };
         match self.keeping_filters(op, |held| held.make(setting, caller, op)) {
             Ok(foreseen) => Outcome::Foreseen(Box::new(foreseen)),
-            // The group may first refuse the caller for a reason that the table cannot see.
-            Err(Outcome::Refused(ErrorCode::Exists)) if matches!(op, NamespaceOp::Rename { .. }) => Outcome::NotHere,
             Err(outcome) => outcome,
         }
     }

@@ -9,7 +9,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::{Grant, LEASE_MS};
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::{InodeId, Result};
-use dfs_lease::{Asked, Changed, NamespaceCache, WriteLeases};
+use dfs_lease::{Changed, NamespaceCache, Sequence, Stamp, WriteLeases};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -22,7 +22,7 @@ pub(super) struct Joining {
     pub(super) wanted: Option<Vec<InodeId>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Inner {
     pub(super) cache: NamespaceCache,
 
@@ -31,7 +31,6 @@ pub(super) struct Inner {
 }
 
 /// See the module.
-#[derive(Default)]
 pub(crate) struct Leases {
     /// Always locked before `Ahead::inner`.
     pub(super) inner: Mutex<Inner>,
@@ -48,6 +47,21 @@ pub(crate) struct Leases {
 }
 
 impl Leases {
+    pub(super) fn new(sequence: &Sequence) -> Self {
+        Self {
+            inner: Mutex::new(Inner {
+                cache: NamespaceCache::new(sequence.clone()),
+                writes: WriteLeases::default(),
+                joining: None,
+            }),
+            contact_ms: AtomicU64::default(),
+            begun: watch::Sender::default(),
+            above: OnceLock::new(),
+            is_alone: AtomicBool::default(),
+            is_away: AtomicBool::default(),
+        }
+    }
+
     /// When the leases expire.
     pub(super) fn until_ms(&self) -> u64 {
         match self.contact_ms.load(Ordering::Acquire) {
@@ -69,14 +83,9 @@ impl Leases {
         self.inner.lock().cache.read(read)
     }
 
-    /// To be called before a request is sent whose answer may be cached.
-    pub(super) fn asking(&self) -> Asked {
-        self.inner.lock().cache.asking()
-    }
-
     pub(super) fn learn(
         &self,
-        asked: Asked,
+        asked: Stamp,
         grant: &Grant,
         answers: (&[NamespaceRead], &[Result<NamespaceAnswer>]),
         is_held: impl Fn(InodeId) -> bool,
@@ -87,7 +96,7 @@ impl Leases {
 
     pub(super) fn changed(
         &self,
-        asked: Asked,
+        asked: Stamp,
         op: &NamespaceOp,
         answer: Option<Changed<'_>>,
         is_held: impl Fn(InodeId) -> bool,

@@ -20,7 +20,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::Caller;
 use dfs_common::{Error, Hold, HoldEpoch, InodeId, Result, SequenceNumber, SessionId};
-use dfs_lease::Prefetcher;
+use dfs_lease::{Prefetcher, Sequence};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, RwLock, watch};
 use tokio::time::Instant;
@@ -67,6 +67,8 @@ pub(crate) struct Session {
     /// Held by a report, and by creations of files without a name; see [`Session::create_unnamed`].
     reports: RwLock<()>,
     pub(super) leases: Leases,
+    /// Orders answers against recalls and the changes of this mount.
+    pub(super) events: Sequence,
     /// Always locked before `Leases::inner`.
     pub(crate) prefetcher: Mutex<Prefetcher>,
     /// Ticks when a keep-alive is answered.
@@ -112,10 +114,11 @@ impl Session {
     ) -> Result<Arc<Self>> {
         let file_clock = FileClock::default();
         let life = open_session(&leader, &own, &file_clock, deadline).await?;
+        let events = Sequence::default();
         Ok(Arc::new(Self {
             leader,
             routing,
-            ahead: Ahead::new(),
+            ahead: Ahead::new(&events),
             file_clock,
             keys,
             own,
@@ -125,7 +128,8 @@ impl Session {
             opens: Mutex::new(OpenSet::new()),
             reporting: watch::Sender::new(false),
             reports: RwLock::default(),
-            leases: Leases::default(),
+            leases: Leases::new(&events),
+            events,
             prefetcher: Mutex::default(),
             heard: watch::Sender::new(0),
             evicted: AtomicU64::new(0),
@@ -288,8 +292,8 @@ impl Session {
     }
 
     /// How many changes had another outcome at the group than this mount had shown.
-    pub(crate) fn untrue(&self) -> u64 {
-        self.ahead.untrue()
+    pub(crate) fn mispredictions(&self) -> u64 {
+        self.ahead.mispredictions()
     }
 
     pub(crate) async fn ask_leader(

@@ -37,9 +37,6 @@ pub struct LeaseRun {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
     pub run: LeaseRun,
-    /// Number of the last recall that the leader had sent when it granted this. A session that has
-    /// carried out a later one cannot tell which of the two came first, and caches nothing.
-    pub recalls: u64,
     /// Inodes that are being changed, or were a moment ago.
     pub except: Vec<InodeId>,
 }

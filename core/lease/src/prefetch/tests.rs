@@ -84,10 +84,9 @@ impl Mount {
         };
         let grant = Grant {
             run: self.run,
-            recalls: 0,
             except: Vec::new(),
         };
-        let asked = self.cache.asking();
+        let asked = self.cache.now();
         let answer = Ok(answer);
         self.cache.learn(asked, &grant, [(read, &answer)], |_| false);
         answer

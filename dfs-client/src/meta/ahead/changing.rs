@@ -6,6 +6,7 @@ use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::meta::{MAX_CHANGES_TOGETHER, Premise};
 use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
 use dfs_common::{ErrorCode, Hold, Result, VolumeId};
+use dfs_lease::Stamp;
 use parking_lot::MutexGuard;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -24,9 +25,10 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 #[allow(clippy::large_enum_variant, reason = "it is nearly always done, and used at once")]
 enum Attempt {
     Done(Result<NamespaceChange>),
-    /// Try again when this ticks. `true`: the reason is a pause, whose end is awaited only for
-    /// [`PAUSE_MAX`]. A full queue is awaited until the deadline.
-    Wait(watch::Receiver<u64>, bool),
+    /// Try again when this ticks, but not after [`PAUSE_MAX`].
+    Paused(watch::Receiver<u64>),
+    /// Try again when more changes have been reported.
+    QueueFull(watch::Receiver<Stamp>),
     /// Try again with this allowance.
     NeedsInodes(InodeRequest, VolumeId),
     NotHere,
@@ -46,16 +48,16 @@ impl Ahead {
             return Attempt::NotHere;
         };
         if inner.requests.is_arriving(op) {
-            return Attempt::Wait(resumed, true);
+            return Attempt::Paused(resumed);
         }
         if !inner.held.is_about(op) {
             return Attempt::NotHere;
         }
         if inner.paused || !leased {
-            return Attempt::Wait(resumed, true);
+            return Attempt::Paused(resumed);
         }
         if inner.queue.len() >= MAX_QUEUED {
-            return Attempt::Wait(self.reported.subscribe(), false);
+            return Attempt::QueueFull(self.reported.subscribe());
         }
         let setting = Setting {
             session: session.id(),
@@ -100,11 +102,12 @@ impl Ahead {
             Outcome::NotHere | Outcome::NoAllowance(..) => Attempt::NotHere,
             Outcome::NoNumbers => {
                 self.attention.notify_one();
-                Attempt::Wait(resumed, true)
+                Attempt::Paused(resumed)
             }
             Outcome::Foreseen(foreseen) => {
                 let change = foreseen.change.clone();
                 let entry = Entry {
+                    stamp: inner.changed.record(foreseen.concerned(&op)),
                     caller,
                     op,
                     foreseen: *foreseen,
@@ -126,10 +129,8 @@ impl Ahead {
         if inner.held.numbers_left() == LOW_NUMBERS || inner.held.is_full() {
             self.attention.notify_one();
         }
-        inner.queued += 1;
+        inner.queued = entry.stamp;
         inner.idle_recalls = 0;
-        let number = inner.queued;
-        inner.last_changes.note(number, &entry.op, &entry.foreseen);
         inner.requests.used(&entry.op);
         let is_existing = entry
             .foreseen
@@ -181,12 +182,14 @@ impl Ahead {
                 Attempt::NeedsInodes(request, volume) => {
                     Box::pin(self.ask_for_inodes(session, request, volume, deadline)).await;
                 }
-                Attempt::Wait(mut moved, is_pause) => {
-                    let until = if is_pause { deadline.min(patience) } else { deadline };
-                    if tokio::time::timeout_at(until, moved.changed()).await.is_err() {
-                        if is_pause {
-                            return None;
-                        }
+                Attempt::Paused(mut resumed) => {
+                    tokio::time::timeout_at(deadline.min(patience), resumed.changed())
+                        .await
+                        .ok()?
+                        .ok()?;
+                }
+                Attempt::QueueFull(mut reported) => {
+                    if tokio::time::timeout_at(deadline, reported.changed()).await.is_err() {
                         return Some(Err(Reason::Blocked(describe(op)).into()));
                     }
                 }

@@ -2,30 +2,20 @@
 
 use dfs_common::InodeId;
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
+use dfs_lease::Stamp;
 
-use super::last_changes::REMEMBERED;
-use super::{Ahead, MAX_QUEUED};
+use super::Ahead;
 
-/// After this many changes since a question was sent, its answer counts as outdated in any case.
-/// Each change concerns up to five inodes.
-const TOO_MANY: u64 = REMEMBERED.get() as u64 / 5 - MAX_QUEUED as u64;
-
-/// The changes that the group may not know when it answers a question: those with a number above
-/// `reported`, up to `queued`.
+/// The changes that the group may not know when it answers a question: those after this moment, if
+/// any were queued when the question was sent.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::meta) struct Overtaken {
-    reported: u64,
-    queued: u64,
-}
+pub(in crate::meta) struct Overtaken(Option<Stamp>);
 
 impl Ahead {
     /// To be called before questions are sent.
     pub(in crate::meta) fn overtaken(&self) -> Overtaken {
         let queued = self.inner.lock().queued;
-        Overtaken {
-            reported: *self.reported.borrow(),
-            queued,
-        }
+        Overtaken(Some(*self.reported.borrow()).filter(|&reported| reported < queued))
     }
 
     /// Whether one of these changes may affect the answers to these questions.
@@ -71,15 +61,9 @@ impl Ahead {
         overtaken: Overtaken,
         inodes: impl IntoIterator<Item = InodeId>,
     ) -> bool {
-        let Overtaken { reported, queued } = overtaken;
-        if reported >= queued {
-            return false;
-        }
-        let inner = self.inner.lock();
-        let is_among = |inode| {
-            let last = inner.last_changes.0.peek(&inode);
-            last.is_some_and(|&number| number > reported)
-        };
-        inner.queued - queued > TOO_MANY || inodes.into_iter().any(is_among)
+        overtaken.0.is_some_and(|reported| {
+            let changed = &self.inner.lock().changed;
+            inodes.into_iter().any(|inode| changed.has_since(reported, &inode))
+        })
     }
 }

@@ -1,6 +1,5 @@
 //! Reports the queued changes to the metadata group, one batch at a time.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{ChangeRequest, HeldChange, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse, Premise};
@@ -28,11 +27,13 @@ impl Ahead {
         let end = Instant::now() + GATHER;
         loop {
             let urgent = self.urgent.notified();
-            let (first, length) = {
+            let (is_wanted, length) = {
                 let inner = self.inner.lock();
-                (inner.queued - inner.queue.len() as u64, inner.queue.len())
+                (
+                    inner.queue.front().is_some_and(|first| first.stamp <= inner.wanted),
+                    inner.queue.len(),
+                )
             };
-            let is_wanted = self.wanted_to.load(Ordering::Acquire) > first;
             if length >= MAX_CHANGES_TOGETHER || is_wanted {
                 return;
             }
@@ -53,7 +54,7 @@ impl Ahead {
             let about = entry.op.parents().chain(entry.foreseen.subject);
             inner.refusals.record(about, &error);
         }
-        inner.untrue += 1;
+        inner.mispredictions += 1;
         // A program may have removed a file only because it had made the copy that was refused.
         for later in inner.queue.iter_mut().filter(|later| later.op.removes_names()) {
             later.premise = Premise::Hold;
@@ -65,7 +66,6 @@ impl Ahead {
     }
 
     fn answered(&self, entries: &[Entry], answers: Vec<Result<NamespaceChange>>) {
-        let count = entries.len() as u64;
         for (entry, answer) in entries.iter().zip(answers) {
             match answer {
                 Ok(change) if change.is_like(&entry.foreseen.change) => {}
@@ -78,7 +78,7 @@ impl Ahead {
                     );
                     let mut inner = self.inner.lock();
                     inner.held.clear();
-                    inner.untrue += 1;
+                    inner.mispredictions += 1;
                     drop(inner);
                     self.attention.notify_one();
                 }
@@ -86,7 +86,9 @@ impl Ahead {
                 Err(error) => self.fail(entry, &error),
             }
         }
-        self.reported.send_modify(|reported| *reported += count);
+        if let Some(last) = entries.last() {
+            self.reported.send_replace(last.stamp);
+        }
     }
 }
 

@@ -9,8 +9,7 @@ use std::collections::btree_map::Entry;
 use dfs_common::InodeId;
 use dfs_common::wire::namespace::{Attributes, NamespaceChange, NamespaceOp};
 
-use super::overlaps::Scope;
-use super::{Departed, Held, is_usable};
+use super::{Departed, Held, Scope, is_usable};
 
 impl Held {
     pub(super) fn send_away(&mut self, op: &NamespaceOp) -> Departed {
@@ -45,7 +44,7 @@ impl Held {
     fn end(&mut self, departed: &Departed) {
         for scope in &departed.concerned {
             // Answers that are on their way may be older.
-            self.overlaps.touch(scope.clone());
+            self.events.record([scope.clone()]);
             if let Entry::Occupied(mut count) = self.under_way.entry(scope.clone()) {
                 *count.get_mut() -= 1;
                 if *count.get() == 0 {

@@ -5,14 +5,12 @@ use std::collections::BTreeSet;
 use dfs_common::{InodeId, ValidName};
 
 /// What is particular about a held directory that was not created here.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Existing {
     /// Names that do not exist. `None`: the table has all names that do.
     pub(super) absent: Option<BTreeSet<ValidName>>,
     /// The directory above it, if that is known.
     pub(super) parent: Option<InodeId>,
-    /// Answers to questions that were asked before this moment may be outdated.
-    pub(super) since: u64,
 }
 
 /// What would have to be held to make a change here.
@@ -36,14 +34,6 @@ pub(crate) enum Target {
 pub(crate) type Known<'a> = [((InodeId, &'a ValidName), Target)];
 
 impl Existing {
-    pub(super) const fn new(absent: Option<BTreeSet<ValidName>>, since: u64) -> Self {
-        Self {
-            absent,
-            parent: None,
-            since,
-        }
-    }
-
     pub(super) fn count_absent(&self) -> usize {
         self.absent.as_ref().map_or(0, BTreeSet::len)
     }

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use dfs_common::wire::hold::HeldDirectory;
 use dfs_common::wire::namespace::{Attributes, NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode};
 use dfs_common::{ErrorCode, HoldEpoch, InodeId, Result};
+use dfs_lease::Stamp;
 
 use super::directory::{Existing, Known, Missing, Target};
-use super::overlaps::Scope;
-use super::{Held, Place, Ticket, is_usable};
+use super::{Held, Place, Scope, is_usable};
 
 impl Held {
     /// `edited` is the name of the file whose attributes `op` sets, if its hold is wanted.
@@ -72,19 +72,16 @@ impl Held {
         self.under_way.contains_key(&Scope::Inode(inode))
     }
 
-    /// Takes in the answer to a request for existing inodes, which was announced with
-    /// [`Held::sending`]. Returns whether anything is held now that was not before.
-    pub(crate) fn hold_existing(&mut self, (epoch, ticket): (HoldEpoch, Ticket), found: HeldDirectory) -> bool {
-        let holds_more = self.epoch == Some(epoch) && self.take_in(ticket, found);
-        self.answered((epoch, ticket), None);
-        holds_more
-    }
-
-    fn take_in(&mut self, ticket: Ticket, found: HeldDirectory) -> bool {
+    /// Takes in the answer to a request for existing inodes. Returns whether anything is held now
+    /// that was not before.
+    pub(crate) fn hold_existing(&mut self, (epoch, sent): (HoldEpoch, Stamp), found: HeldDirectory) -> bool {
+        if self.epoch != Some(epoch) {
+            return false;
+        }
         let directory = found.directory.inode;
         let is_new = !self.inodes.contains_key(&directory);
         if is_new {
-            if !self.is_untouched(ticket, &Scope::Inode(directory)) || !is_usable(&found.directory) {
+            if !self.is_untouched(sent, &Scope::Inode(directory)) || !is_usable(&found.directory) {
                 return false;
             }
             self.begin_names(&found);
@@ -98,11 +95,11 @@ impl Held {
         for (name, inode) in &found.names {
             let place = (directory, name);
             let is_same = self.find(place).map_or(true, |found| found == Some(*inode));
-            let is_right = is_same && self.is_untouched(ticket, &Scope::Name(directory, name.clone()));
+            let is_right = is_same && self.is_untouched(sent, &Scope::Name(directory, name.clone()));
             if let Some(file) = files.remove(inode)
                 && is_right
                 && is_usable(&file)
-                && self.is_untouched(ticket, &Scope::Inode(*inode))
+                && self.is_untouched(sent, &Scope::Inode(*inode))
                 && !self.inodes.contains_key(inode)
             {
                 self.forget(*inode);
@@ -111,14 +108,14 @@ impl Held {
                 holds_more = true;
             }
         }
-        let since = self.unknown;
-        // A rename of this mount that overlaps with the request may have moved the directory.
-        let parent = Some(found.parent).filter(|&parent| self.is_untouched(ticket, &Scope::Children(parent)));
 
-        let existing = self
-            .existing
-            .entry(directory)
-            .or_insert_with(|| Existing::new(None, since));
+        // A rename of this mount that overlaps with the request may have moved the directory.
+        let parent = Some(found.parent).filter(|&parent| self.is_untouched(sent, &Scope::Children(parent)));
+
+        if !self.existing.contains_key(&directory) {
+            self.events.record([Scope::Lookups(directory)]);
+        }
+        let existing = self.existing.entry(directory).or_default();
         existing.parent = parent.or(existing.parent);
         holds_more
     }
@@ -172,13 +169,13 @@ impl Held {
         for (name, inode) in &found.names {
             self.insert_name((directory, name), *inode);
         }
-        self.unknown += 1;
         let absent = (!found.is_complete).then(BTreeSet::new);
-        self.existing.insert(directory, Existing::new(absent, self.unknown));
+        self.existing.insert(directory, Existing { absent, parent: None });
+        self.outdate_answers(directory);
     }
 
-    pub(super) fn is_untouched(&self, since: Ticket, scope: &Scope) -> bool {
-        !self.overlaps.is_touched(since, scope) && !self.under_way.contains_key(scope)
+    pub(super) fn is_untouched(&self, since: Stamp, scope: &Scope) -> bool {
+        !self.events.has_since(since, scope) && !self.under_way.contains_key(scope)
     }
 
     /// Whether all names of a held directory are known.
@@ -221,9 +218,8 @@ impl Held {
 
     /// Nothing is learnt about this directory from questions that were asked before now.
     pub(super) fn outdate_answers(&mut self, directory: InodeId) {
-        if let Some(existing) = self.existing.get_mut(&directory) {
-            self.unknown += 1;
-            existing.since = self.unknown;
+        if self.existing.contains_key(&directory) {
+            self.events.record([Scope::Lookups(directory)]);
         }
     }
 
@@ -235,11 +231,6 @@ impl Held {
     #[cfg(test)]
     pub(super) fn count_absent(&self) -> usize {
         self.existing.values().map(Existing::count_absent).sum()
-    }
-
-    /// The moment before a question is asked, for [`Held::learn`].
-    pub(crate) const fn asking(&self) -> u64 {
-        self.unknown
     }
 
     /// Whether only the group can answer this question, and nothing that this mount has yet to
@@ -254,7 +245,7 @@ impl Held {
     }
 
     /// Takes in what a name in a large directory leads to, or the name of a held directory.
-    pub(crate) fn learn(&mut self, asked: u64, read: &NamespaceRead, answer: &Result<NamespaceAnswer>) {
+    pub(crate) fn learn(&mut self, asked: Stamp, read: &NamespaceRead, answer: &Result<NamespaceAnswer>) {
         let NamespaceRead::Lookup { parent, name } = read else {
             return;
         };
@@ -266,8 +257,8 @@ impl Held {
             // often other mounts change the directory above.
             return self.insert_name(place, found.inode);
         }
-        let existing = self.existing.get(parent);
-        if existing.is_none_or(|existing| existing.since > asked) || !self.is_unknown(read) {
+        let is_current = self.existing.contains_key(parent) && self.is_untouched(asked, &Scope::Lookups(*parent));
+        if !is_current || !self.is_unknown(read) {
             return;
         }
         match answer {
@@ -279,9 +270,10 @@ impl Held {
 
     /// Whether this existing directory has been held since the question was asked, under the same
     /// name in a directory that is not held.
-    fn has_stayed(&self, directory: InodeId, parent: InodeId, asked: u64) -> bool {
-        let is_there = |existing: &Existing| existing.since <= asked && existing.parent == Some(parent);
+    fn has_stayed(&self, directory: InodeId, parent: InodeId, asked: Stamp) -> bool {
+        let is_there = |existing: &Existing| existing.parent == Some(parent);
         self.existing.get(&directory).is_some_and(is_there)
+            && self.is_untouched(asked, &Scope::Lookups(directory))
             && self.inodes.contains_key(&directory)
             && !self.inodes.contains_key(&parent)
     }

@@ -81,12 +81,14 @@ impl Held {
         self.directory(to.0)?;
         let inode = self.find(from)?.ok_or(ErrorCode::NotFound)?;
         let target = self.find(to)?;
-        check_rename_target(mode, target.as_ref())?;
+
         let is_directory = |inode| match self.held(inode)?.kind {
             FileKind::Directory if from.0 != to.0 => Err(Outcome::NotHere),
             kind => Ok(kind == FileKind::Directory),
         };
+        // This comes before any refusal: the group first checks who may move the directory.
         let moves_directory = is_directory(inode)?;
+        check_rename_target(mode, target.as_ref())?;
         let replaces_directory = target.map_or(Ok(false), is_directory)?;
         if target == Some(inode) {
             // Two names of one inode: POSIX requires that nothing happens and both stay.

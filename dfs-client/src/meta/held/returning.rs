@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use dfs_common::InodeId;
 
-use super::overlaps::Scope;
-use super::{Departed, Held};
+use super::{Departed, Held, Scope};
 
 impl Held {
     /// The result must be passed to [`Held::lost`] when the group has them back. Until then, no

@@ -26,7 +26,7 @@ impl World {
     fn hold_large(&mut self, directory: InodeId) {
         let (session, epoch) = (self.mount, self.held.epoch().unwrap());
         assert!(self.held.missing(&mkdir(directory, 0), None).is_some());
-        let ticket = self.held.sending();
+        let ticket = self.held.now();
         let (hold, files) = (dfs_common::Hold { session, epoch }, Vec::new());
         let Done::Held(mut held) = self.submit(CommandKind::Hold { hold, directory, files }) else {
             panic!("no answer to a request for a hold");

@@ -207,3 +207,26 @@ fn a_refused_change_is_an_error_of_what_it_was_about() {
     let about = world.queue.iter().map(|(_, _, foreseen)| foreseen.subject);
     assert_eq!(about.collect::<Vec<_>>(), [Some(file), Some(file), Some(file), None]);
 }
+
+/// The group refuses the caller before it looks at the new name, and so must the mount.
+#[test]
+fn a_move_of_anothers_directory_onto_an_existing_name_is_denied() {
+    let mut world = World::new();
+    let mut mkdir = |parent, number, mode| match world.change(ROOT, &op(2, parent, TOP, number, mode)) {
+        Ok(NamespaceChange::Entry { attributes, .. }) => attributes.inode,
+        other => panic!("{other:?}"),
+    };
+    let parent = mkdir(TOP, 0, 0o777);
+    let new_parent = mkdir(parent, 0, 0o777);
+    mkdir(parent, 1, 0o755);
+    mkdir(new_parent, 1, 0o755);
+    let rename = NamespaceOp::Rename {
+        parent,
+        name: name(1),
+        new_parent,
+        new_name: name(1),
+        mode: RenameMode::NoReplace,
+    };
+    let refusal = world.change(Caller { uid: 5, gid: 6 }, &rename).unwrap_err();
+    assert_eq!(refusal.code, dfs_common::ErrorCode::AccessDenied);
+}

@@ -18,47 +18,57 @@ fn an_answer_older_than_what_happened_since_does_not_count() {
     let NamespaceChange::Entry { attributes, .. } = created else {
         panic!("{created:?}");
     };
-    let ticket = held.sending();
+    let ticket = held.now();
     let left = held.leave(&op(5, attributes.inode, TOP, 0, 0o700), &[]);
     held.lost(&left);
-    held.answered(
+    held.hold_created(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
+        (TOP, &name(0)),
+        &attributes,
+        ListGrant::NoList,
     );
     assert!(held.attributes(attributes.inode).is_none());
-    let ticket = held.sending();
+    let ticket = held.now();
     held.leave(&op(9, TOP, TOP, 0, 0), &[]);
-    held.answered(
+    held.hold_created(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
+        (TOP, &name(0)),
+        &attributes,
+        ListGrant::NoList,
     );
     assert!(held.attributes(attributes.inode).is_none());
-    let ticket = held.sending();
-    held.answered(
+    let ticket = held.now();
+    held.hold_created(
         (dfs_common::HoldEpoch(2), ticket),
-        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
+        (TOP, &name(0)),
+        &attributes,
+        ListGrant::NoList,
     );
     assert!(held.attributes(attributes.inode).is_none(), "another epoch");
     // More is touched than can be remembered.
-    let ticket = held.sending();
+    let ticket = held.now();
     for number in 0..10_000 {
         held.leave(&op(5, InodeId(2_000 + number), TOP, 0, 0o700), &[]);
     }
-    held.answered(
+    held.hold_created(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
+        (TOP, &name(0)),
+        &attributes,
+        ListGrant::NoList,
     );
     assert!(held.attributes(attributes.inode).is_none(), "too much happened");
-    let ticket = held.sending();
-    held.answered(
+    let ticket = held.now();
+    held.hold_created(
         (reservation.epoch, ticket),
-        Some(((TOP, &name(0)), &attributes, ListGrant::NoList)),
+        (TOP, &name(0)),
+        &attributes,
+        ListGrant::NoList,
     );
     assert!(held.attributes(attributes.inode).is_some());
 }
 
-/// Another program on the mount has a creation in flight all the time, and makes files beside the
-/// directory. Neither is a reason to distrust the answer about the directory.
+/// Another program on the mount has made a change in the directory before, and makes files beside
+/// it. Neither is a reason to distrust the answer about the directory.
 #[test]
 fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
     let (mut held, mut world) = (Held::default(), World::new());
@@ -71,12 +81,11 @@ fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
     };
     let directory = attributes.inode;
     let mkdir = |parent| op(2, parent, TOP, 1, 0o755);
-    held.sending();
     let earlier = held.leave(&mkdir(directory), &[]);
     held.lost(&earlier);
-    let ticket = held.sending();
+    let ticket = held.now();
     held.leave(&mkdir(TOP), &[]);
-    let too_early = held.asking();
+    let too_early = held.now();
     let found = HeldDirectory {
         directory: attributes.clone(),
         parent: TOP,
@@ -92,7 +101,7 @@ fn a_busy_mount_gets_and_keeps_a_hold_on_an_existing_directory() {
     let lookup = NamespaceRead::Lookup { parent, name: name(0) };
     held.learn(too_early, &lookup, &answer);
     assert_eq!(held.read(&lookup), None);
-    held.learn(held.asking(), &lookup, &answer);
+    held.learn(held.now(), &lookup, &answer);
     assert_eq!(held.read(&lookup), Some(answer));
     let rmdir = |parent| NamespaceOp::Rmdir { parent, name: name(0) };
     held.leave(&rmdir(InodeId(2_000)), &[]);

@@ -152,11 +152,11 @@ impl Session {
                 reads.first().map_or(0, |read| read.subject().get())
             )
         };
-        let unknown = self.ahead.asking();
+        let sent = self.events.now();
         if self.leases.is_on() {
             // During a pause the answer is not cached: held inodes may change right after the
             // pause, and may have left the table by the time the answer arrives.
-            let asking = (!self.ahead.is_paused()).then(|| self.leases.asking());
+            let may_cache = !self.ahead.is_paused();
             let request = MetaRequest::Leased(LeasedRequest::Read {
                 session,
                 reads: reads.to_vec(),
@@ -173,11 +173,11 @@ impl Session {
                     if is_outdated(&answers[wanted..]) {
                         answers.truncate(wanted);
                     }
-                    if let (Some(asking), Some(grant)) = (asking, grant) {
+                    if let Some(grant) = grant.filter(|_| may_cache) {
                         let is_held = |inode| self.ahead.is_held(inode);
-                        self.leases.learn(asking, &grant, (reads, &answers), is_held);
+                        self.leases.learn(sent, &grant, (reads, &answers), is_held);
                     }
-                    self.ahead.learn(unknown, reads, &answers);
+                    self.ahead.learn(sent, reads, &answers);
                     answers.truncate(asked);
                     return Ok(Some(answers));
                 }

@@ -154,6 +154,8 @@ enum Theme {
     Rewrite,
     /// One mount truncates while another writes.
     Cut,
+    /// The same, and the writer does not hear of it.
+    UnheardCut,
     /// Read-ahead and cached data while another mount writes.
     Fresh,
     /// Fsync by a mount that did not write.
@@ -171,7 +173,7 @@ const THEMES: &[Theme] = &[
     Theme::Rewrite,
     Theme::Rewrite,
     Theme::Cut,
-    Theme::Cut,
+    Theme::UnheardCut,
     Theme::Fresh,
     Theme::Foreign,
     Theme::Dead,
@@ -315,6 +317,8 @@ impl Author {
             Theme::Evicted => self.eviction((m, other), steps),
             Theme::Fresh => self.overtaken((m, other), steps),
             Theme::Dead => self.death((m, other), steps),
+            Theme::UnheardCut => self.unheard_truncation((m, other), steps),
+            Theme::Rewrite => self.hole(m, steps),
             Theme::Foreign => {
                 let write = self.write_step(m, 0);
                 steps.extend([
@@ -454,6 +458,10 @@ impl Author {
         }
         steps.push(Step::Wait { ms });
         steps.push(Step::Kill { m });
+        if self.dice.one_in(2) {
+            // By then the leader has forgotten that the next writer must fence the dead one.
+            steps.extend([Step::Stat { m: other, f: 0 }, Step::Wait { ms: 130_000 }]);
+        }
         if self.dice.one_in(3) {
             steps.push(Step::Open {
                 m: other,
@@ -466,6 +474,61 @@ impl Author {
             _ => self.set_length(other, 0),
         };
         steps.push(grow);
+    }
+
+    /// A mount that is cut off from the group overwrites a file that another has truncated.
+    fn unheard_truncation(&mut self, (m, other): (u8, u8), steps: &mut Vec<Step>) {
+        let (at, len) = (self.place(), self.size());
+        let (f, h, how) = (0, 0, How::Write);
+        let ms = self.dice.between(4_000, 8_000) as u32;
+        steps.extend([
+            Step::Open { m, f, how },
+            Step::Open { m: other, f, how },
+            Step::Write {
+                m,
+                h,
+                at,
+                len: 70_000 + len,
+            },
+            self.fsync(m, h),
+            Step::Cut {
+                m,
+                cable: Cable::Group,
+                ms,
+            },
+            Step::SetLength {
+                m: other,
+                h,
+                len: at + 70_000,
+            },
+            Step::Write { m, h, at, len },
+            self.fsync(m, h),
+        ]);
+    }
+
+    /// A hole is punched into unsynced writes, and then the nodes lose power.
+    fn hole(&mut self, m: u8, steps: &mut Vec<Step>) {
+        let (at, len, h) = (self.place(), self.size(), 0);
+        let writer = self.mount();
+        let open = |m| Step::Open {
+            m,
+            f: 0,
+            how: How::Write,
+        };
+        steps.extend([
+            open(m),
+            open(writer),
+            Step::Write { m: writer, h, at, len },
+            Step::Flush { m: writer, h },
+            Step::Punch {
+                m,
+                h,
+                at,
+                len: self.size(),
+            },
+            self.power(),
+            self.fsync(writer, h),
+        ]);
     }
 
     fn power(&mut self) -> Step {
@@ -483,8 +546,8 @@ impl Author {
         match self.theme {
             Theme::Rewrite if special < 12 => return self.power(),
             Theme::Rewrite if special < 30 => return self.fsync(m, h),
-            Theme::Cut if special < 18 => return self.set_length(m, h),
-            Theme::Cut if special < 22 => {
+            Theme::Cut | Theme::UnheardCut if special < 18 => return self.set_length(m, h),
+            Theme::Cut | Theme::UnheardCut if special < 22 => {
                 return Step::Open {
                     m,
                     f,
