@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::meta::{MAX_CHANGES_TOGETHER, Premise};
-use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
+use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp, NewData};
 use dfs_common::{ErrorCode, Hold, Result, VolumeId};
 use dfs_lease::Stamp;
 use parking_lot::MutexGuard;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{Ahead, Entry, Inner, LOW_NUMBERS, MAX_QUEUED, Terms};
 use crate::meta::describe::describe;
-use crate::meta::held::{Outcome, Setting};
+use crate::meta::held::{Held, Outcome, Setting};
 use crate::meta::reason::Reason;
 use crate::meta::session::Session;
 
@@ -32,6 +32,16 @@ enum Attempt {
     /// Try again with this allowance.
     NeedsInodes(InodeRequest, VolumeId),
     NotHere,
+}
+
+/// Gives the file that `op` creates the key for the next reserved number.
+fn add_key(session: &Session, held: &Held, setting: Setting<'_>, op: &mut NamespaceOp) -> Result<()> {
+    if let Some((directory, key)) = op.new_key() {
+        let volume = held.attributes(directory).map_or(VolumeId::DEFAULT, |it| it.volume);
+        *key = session.keys.for_reserved(setting.session, volume, held.next_number())?;
+        key.data = setting.table.map_or(key.data, NewData::LikeInodeOn);
+    }
+    Ok(())
 }
 
 impl Ahead {
@@ -66,23 +76,8 @@ impl Ahead {
             opens: &opens,
         };
         let mut op = op.clone();
-        if let Some((directory, key)) = op.new_key() {
-            let volume = inner
-                .held
-                .attributes(directory)
-                .map_or(VolumeId::DEFAULT, |it| it.volume);
-            match session
-                .keys
-                .for_reserved(setting.session, volume, inner.held.next_number())
-            {
-                Ok(made) => {
-                    *key = made;
-                    key.data = setting
-                        .table
-                        .map_or(key.data, dfs_common::wire::namespace::NewData::LikeInodeOn);
-                }
-                Err(error) => return Attempt::Done(Err(error)),
-            }
+        if let Err(error) = add_key(session, &inner.held, setting, &mut op) {
+            return Attempt::Done(Err(error));
         }
         // Who relies on the hold itself must learn that it has ended.
         let premise = if terms.within.is_none() && terms.hold_lost.is_none() {
