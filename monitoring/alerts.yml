@@ -138,6 +138,14 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has given up its disk"
           description: "Next: dfs health detail says why. Replace the disk, or: dfs node trust."
+      - alert: DfsFeedBehind
+        expr: dfs_feeds_behind > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} feeds of changes are behind"
+          description: "Events are lost once the audit trail drops them. Next: dfs feed list."
       - alert: DfsDiskSlow
         # The share of syncs that take over 200 ms.
         expr: >-

@@ -248,6 +248,20 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 75m
 
+  - name: feeds
+    interval: 1m
+    input_series:
+      - series: dfs_feeds_behind{cluster="c", node="meta-1"}
+        values: 0x5 1x5 0x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{alertname="DfsFeedBehind"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+
   - name: machines
     interval: 1m
     input_series:

@@ -5,6 +5,7 @@ mod audit;
 mod compliance;
 mod conflicts;
 mod dev;
+mod feed;
 mod health;
 mod import;
 mod keys;
@@ -31,6 +32,7 @@ pub(crate) use audit::{AuditVerb, WitnessTo};
 pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use dev::{DataArgs, DevVerb};
+pub(crate) use feed::{DuArgs, FeedRunArgs, FeedVerb, WatchArgs};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
 pub(crate) use import::{ImportArgs, TiedArgs};
 pub(crate) use keys::{BackupArgs, CustodiansVerb, KeysArgs, KeysVerb, RestoreArgs, ShredArgs};
@@ -171,6 +173,13 @@ pub(crate) enum Verb {
     /// Locks of a file: list them, break them
     #[command(subcommand)]
     Lock(LockVerb),
+    /// Show the size of a tree, which the metadata group adds up
+    Du(DuArgs),
+    /// Print creations, finished writes, renames and removals from all mounts as JSON lines
+    Watch(WatchArgs),
+    /// Feeds of changes: deliver them to NATS, files or a command, from a stored position
+    #[command(subcommand)]
+    Feed(FeedVerb),
     /// Show where the chunks of a file are stored
     Where(WhereArgs),
     /// Read and decrypt every block of a file on every replica

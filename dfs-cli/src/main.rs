@@ -16,6 +16,7 @@ mod config;
 mod conflicts;
 mod dev;
 mod failure;
+mod feed;
 mod files;
 mod help;
 mod import;
@@ -48,7 +49,7 @@ use crate::cluster::{chain, chunks, health, node, resync, scrub, servers, sessio
 use crate::failure::{Code, Failure, Outcome};
 use crate::members::credentials;
 use crate::mounting::guard;
-use crate::namespace::{access, lease, lock, policy, quota, sync, trash, volume};
+use crate::namespace::{access, du, lease, lock, policy, quota, sync, trash, volume};
 use crate::observe::console;
 use crate::principals::token;
 use crate::server::serve;
@@ -105,6 +106,9 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Trash(verb) => trash::run(verb),
         Verb::Lease(verb) => lease::run(verb),
         Verb::Lock(verb) => lock::run(verb),
+        Verb::Du(arguments) => du::run(arguments),
+        Verb::Watch(arguments) => feed::watch(arguments),
+        Verb::Feed(verb) => feed::run(verb),
         Verb::Where(arguments) => chunks::show(arguments),
         Verb::Verify(arguments) => verify::run(arguments),
         Verb::Policy(verb) => policy::run(verb),

@@ -3,6 +3,7 @@
 
 mod audit;
 mod backups;
+mod events;
 mod health;
 mod keys;
 mod observe;

@@ -164,7 +164,7 @@ impl Client {
         let deadline = mount.deadline();
         let mut outcome = Ok(());
         for file in mount.busy_files() {
-            outcome = outcome.and(mount.flush(&file, deadline).await);
+            outcome = outcome.and(mount.flush_at_close(&file, deadline).await);
         }
         outcome = outcome.and(mount.session.wait_accepted(deadline).await);
         self.shared.stop.cancel();

@@ -20,6 +20,7 @@ use dfs_file::budget::Budget;
 use dfs_file::errseq::Seen;
 use dfs_file::kernel_pages::KernelPages;
 use dfs_file::opens::ClosedFile;
+use dfs_file::pending::Unannounced;
 use dfs_file::state::FileCore;
 use dfs_file::unsynced::{Durable, UnsyncedWrites};
 use dfs_net::BoxFuture;
@@ -376,7 +377,12 @@ impl Mount {
 
     /// Removes an opener. If it was the last, the remaining work is done in the background.
     pub(crate) fn close(self: &Arc<Self>, file: &Arc<FileState>) {
-        if !self.detach(file) && file.inner.lock().is_closed() {
+        let is_gone = self.detach(file);
+        let has_work = {
+            let inner = file.inner.lock();
+            inner.is_closed() && (!is_gone || inner.unannounced() != Unannounced::Nothing)
+        };
+        if has_work {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
             tokio::spawn(async move { mount.finish(&file).await });
         }

@@ -71,6 +71,7 @@ codes! {
     MachineDown = "MACHINE_DOWN",
     MachineNameShared = "MACHINE_NAME_SHARED",
     LinkSlow = "LINK_SLOW",
+    FeedBehind = "FEED_BEHIND",
 }
 
 impl fmt::Display for HealthCode {

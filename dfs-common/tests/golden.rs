@@ -256,6 +256,7 @@ fn messages_encode_to_their_golden_bytes() {
                     mtime: Some(Timestamp::from_nanos(-5)),
                     clear_suid: false,
                     cut: dfs_common::CutEpoch(2),
+                    closes: false,
                 },
             },
             hold: None,

@@ -228,6 +228,10 @@ singles! {
         Machines = "dfs_storage_machines", None, Gauge, META, "Machines with storage nodes. Only at the leader.";
         RoundTripAllowed = "dfs_round_trip_allowed_seconds", None, Gauge, META,
             "The round trip between servers that leases allow for; 0 on a local network. Only at the leader.";
+        FeedsBehind = "dfs_feeds_behind", None, Gauge, META,
+            "Feeds of changes that are further behind than they may be, or have missed events. Only at the leader.";
+        FeedLagSeconds = "dfs_feed_lag_seconds", None, Gauge, META,
+            "The age of the oldest record that a feed of changes has not read. Only at the leader.";
         KeyServers = "dfs_key_servers", None, Gauge, META, "Key servers. Only at the leader.";
         KeyServersDown = "dfs_key_servers_down", None, Gauge, META,
             "Key servers that do not report, or run outside their group. Only at the leader.";

@@ -127,6 +127,12 @@ const ALL: &[Long] = &[
         run: |more| ignored_tests(&with(&["administration::"], more)),
     },
     Long {
+        name: "feed",
+        takes: "3 min",
+        what: "100,000 events through NATS while leader, exporter and broker are killed; the manual's DuckDB queries",
+        run: |more| ignored_tests(&with(&["feed::at_length"], more)),
+    },
+    Long {
         name: "machines",
         takes: "35 min",
         what: "the package, its boot with systemd, the image, an upgrade from 76cfdf84, growth to 24 nodes, long round trips, 1,000 simulated nodes",

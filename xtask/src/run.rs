@@ -33,6 +33,7 @@ pub(crate) fn search_path() -> OsString {
         "/sbin".into(),
         tools().join("bin"),
         tools().join("debian/usr/bin"),
+        tools().join("debian/usr/sbin"),
         tools().join("deny/bin"),
     ] {
         path.push(":");

@@ -35,7 +35,11 @@ const PACKAGES: [(&str, &str); 21] = [
 ];
 
 /// These packages are only unpacked, because installing them would start their servers.
-const UNPACKED: [(&str, &str); 2] = [("amtool", "prometheus-alertmanager"), ("promtool", "prometheus")];
+const UNPACKED: [(&str, &str); 3] = [
+    ("amtool", "prometheus-alertmanager"),
+    ("nats-server", "nats-server"),
+    ("promtool", "prometheus"),
+];
 
 /// Suites of tests for file systems.
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];

@@ -117,6 +117,12 @@ impl Trail {
         self.number
     }
 
+    /// The segments that the next [`Trail::take_changes`] removes.
+    #[must_use]
+    pub const fn removed(&self) -> &std::ops::Range<u64> {
+        &self.changes.removed
+    }
+
     /// Adds a record. Keeps at most `segments_max` complete segments.
     pub fn push(&mut self, record: &Record<'_>, segments_max: u64) {
         self.has_new = true;

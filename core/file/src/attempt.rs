@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceOp, SetAttributes, SetTime, WriteCommit};
 use dfs_common::{CutEpoch, Error, ErrorCode, Hold, InodeId, Timestamp};
 
-use super::pending::{CommitReason, GrowingFile, Lengths};
+use super::pending::{CommitReason, GrowingFile, Lengths, Unannounced};
 use super::state::{FileCore, cut_of};
 
 /// One attempt to commit, and what the file's state was when it began.
@@ -40,7 +40,13 @@ impl CommitAttempt {
             file.growing = None;
         }
         let cut = file.cut();
-        let (commit, number) = pending.map_or((None, 0), |(commit, number)| (Some(commit), number));
+        let closes = reason == CommitReason::Close;
+        if closes && pending.is_some() {
+            file.unannounced = Unannounced::Nothing;
+        }
+        let (commit, number) = pending.map_or((None, 0), |(commit, number)| {
+            (Some(WriteCommit { closes, ..commit }), number)
+        });
         Self {
             commit,
             number,
@@ -55,7 +61,9 @@ impl CommitAttempt {
             is_awaited: match reason {
                 CommitReason::Synced | CommitReason::Due => true,
                 // A program that has synced a file is likely to sync it again.
-                CommitReason::Passing | CommitReason::Last => file.synced_before && commit.is_some(),
+                CommitReason::Passing | CommitReason::Last | CommitReason::Close => {
+                    file.synced_before && commit.is_some()
+                }
             },
         }
     }
@@ -125,6 +133,9 @@ impl CommitAttempt {
     pub fn failed(&self, file: &mut FileCore, began_ms: u64, error: &Error) {
         // Unless a newer one has replaced it.
         file.deferred_atime = file.deferred_atime.or(self.deferred_atime);
+        if self.commit.is_some_and(|commit| commit.closes) {
+            file.unannounced = Unannounced::Writes;
+        }
         if let Some(was) = self.was {
             file.doubt_growing(was);
         }

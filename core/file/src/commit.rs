@@ -5,7 +5,7 @@ use dfs_common::wire::namespace::{Attributes, SetAttributes, SetTime, WriteCommi
 use dfs_common::{Hold, Timestamp};
 
 use super::dirty::FLUSH_AGE_MS;
-use super::pending::{CommitReason, GrowingFile, Lengths, PendingCommit};
+use super::pending::{CommitReason, GrowingFile, Lengths, PendingCommit, Unannounced};
 use super::state::{FileCore, cut_of};
 
 /// The length of a growing file is committed after this long.
@@ -18,7 +18,7 @@ impl FileCore {
         let hold = holds?;
         let known = self.growing.filter(|growing| growing.hold == hold);
         match reason {
-            CommitReason::Last => None,
+            CommitReason::Last | CommitReason::Close => None,
             CommitReason::Due | CommitReason::Passing => known,
             // The first fsync of a file is usually the last one as well.
             CommitReason::Synced if !std::mem::replace(&mut self.synced_before, true) => known,
@@ -42,8 +42,23 @@ impl FileCore {
             growing: false,
             cut: self.cut(),
             sparse: false,
+            closes: false,
         };
-        (reason == CommitReason::Last && self.growing.is_some()).then_some((bare, 0))
+        let is_last = matches!(reason, CommitReason::Last | CommitReason::Close);
+        (is_last && self.growing.is_some()).then_some((bare, 0))
+    }
+
+    pub const fn unannounced(&self) -> Unannounced {
+        self.unannounced
+    }
+
+    /// The commit that announces a finished write whose data the group knows of already.
+    pub fn take_announcement(&mut self) -> Option<WriteCommit> {
+        let is_due = self.unannounced != Unannounced::Nothing && self.is_quiet();
+        is_due.then(|| {
+            self.unannounced = Unannounced::Nothing;
+            WriteCommit::announcement(self.cut())
+        })
     }
 
     /// A commit that ended this growth has failed, or may have taken effect. In either case the
@@ -138,6 +153,7 @@ impl FileCore {
 
     /// A command has set length and time. Anything else that is pending stays.
     pub(crate) fn length_reported(&mut self) {
+        self.unannounced = self.unannounced.max(Unannounced::Length);
         if self.deferred_atime.is_none() && self.kept.uncommitted_end() == 0 {
             self.pending = None;
         } else if let Some(pending) = &mut self.pending {
@@ -157,6 +173,7 @@ impl FileCore {
     /// Adds something that was done at `since_ms` to the pending commit.
     pub(crate) fn note_pending(&mut self, since_ms: u64) {
         self.pending_number += 1;
+        self.unannounced = Unannounced::Writes;
         let before = self.pending;
         self.pending = Some(PendingCommit {
             mtime: self.last_write,
@@ -195,6 +212,7 @@ impl FileCore {
             growing: lengths == Lengths::Found,
             cut: self.cut(),
             sparse: self.made_sparse,
+            closes: false,
         };
         Some((commit, number))
     }
@@ -211,6 +229,7 @@ impl FileCore {
     }
 
     pub(crate) fn forget_unreported(&mut self) {
+        self.unannounced = Unannounced::Nothing;
         self.kept.forget_lengths(u64::MAX);
         self.deferred_atime = None;
         self.growing = None;

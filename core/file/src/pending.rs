@@ -25,6 +25,18 @@ pub enum CommitReason {
     Passing,
     /// No more writes are expected for now.
     Last,
+    /// The same, because a program closes the file. The group records a finished write.
+    Close,
+}
+
+/// What has changed in a file since this mount last told the group of a finished write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unannounced {
+    Nothing,
+    /// Only the last close announces this. A shell closes one descriptor of a file between its
+    /// truncation and the first write.
+    Length,
+    Writes,
 }
 
 /// A growing file: the group knows that this mount may extend the file without reporting its

@@ -48,6 +48,7 @@ pub struct FileCore {
     pub(crate) growing: Option<GrowingFile>,
     /// An earlier fsync has committed this file, so the next one may make it a growing file.
     pub(crate) synced_before: bool,
+    pub(crate) unannounced: super::pending::Unannounced,
     /// Sent with the next commit; see [`FileCore::defer`].
     pub(crate) deferred_atime: Option<Timestamp>,
     /// The mtime that the last write gave the file, unless `utimes` has set another since.
@@ -100,6 +101,7 @@ impl FileCore {
             pending_number: 0,
             growing: None,
             synced_before: false,
+            unannounced: super::pending::Unannounced::Nothing,
             deferred_atime: None,
             last_write: attributes.mtime,
             last_write_at: attributes.ctime,

@@ -84,6 +84,7 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::FewMachines
         | C::MachineDown
         | C::MachineNameShared
+        | C::FeedBehind
         | C::AuditShort => false,
     }
 }

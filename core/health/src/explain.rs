@@ -485,6 +485,17 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "Repair the link, or move the server or the mount.",
         ],
     ),
+    entry(
+        HealthCode::FeedBehind,
+        Health::Degraded,
+        "A feed of changes is behind",
+        [
+            "Its `dfs feed run` has stopped, or its receiver is down or slow, for longer than `--max-lag`.",
+            "Its receiver has old data. Once the audit trail drops unread records, their events are lost.",
+            "Start `dfs feed run` again, and read its messages. `dfs audit settings --keep` gives it more time. \
+             If nobody needs it: `dfs feed remove NAME`.",
+        ],
+    ),
 ];
 
 /// docs/HEALTH.md

@@ -326,6 +326,19 @@ impl Findings {
                 "keep more (dfs audit settings --keep SIZE), or run dfs audit archive regularly and lower --days",
             );
         }
+        for (name, feed) in &status.late_feeds {
+            let state = if feed.has_gap {
+                "has missed events, which the audit trail no longer has".to_owned()
+            } else {
+                format!("is {} behind", readable_seconds(feed.lag_seconds))
+            };
+            self.add(
+                HealthCode::FeedBehind,
+                &format!("feed {name}"),
+                format!("feed {name} {state}"),
+                "check its dfs feed run and the receiver, or remove it: dfs feed remove NAME",
+            );
+        }
         for keeper in &status.keepers {
             let whose = &keeper.whose;
             self.add(

@@ -75,6 +75,7 @@ fn healthy() -> ClusterStatus {
         locked_out: [].into(),
         unconfirmed: Vec::new(),
         short_trail: None,
+        late_feeds: std::collections::BTreeMap::new(),
         slow_links: Vec::new(),
     }
 }
@@ -186,6 +187,21 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
                 round_trip_ms: 400,
             };
             status.slow_links = vec![(StorageId(2).into(), link)];
+        }
+        HealthCode::FeedBehind => {
+            use dfs_common::wire::feed::{Feed, FeedStatus};
+            let feed = Feed {
+                directory: dfs_common::InodeId::ROOT,
+                next: 7,
+                max_lag_seconds: 300,
+            };
+            let late = FeedStatus {
+                feed,
+                unread_records: 9,
+                lag_seconds: 400,
+                has_gap: false,
+            };
+            status.late_feeds.insert("billing".parse().unwrap(), late);
         }
         HealthCode::AuditShort => {
             status.short_trail = Some(ShortTrail {

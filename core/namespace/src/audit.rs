@@ -4,6 +4,8 @@
 use std::borrow::Cow;
 
 use dfs_audit::{Actor, Record, RecordedPlace};
+use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::feed::FeedChange;
 use dfs_common::wire::keys::{KeyEvent, list_versions};
 use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
@@ -13,6 +15,10 @@ use dfs_common::{
 };
 
 use crate::command::{CommandKind, Denial, HealthCommand, KeyCommand, Outcome};
+
+/// How the details of `set-audit` end when events stop being recorded.
+pub(crate) const WITHOUT_HOSTS: &str = "without changes by hosts";
+pub(crate) const WITHOUT_WRITES: &str = "without writes";
 
 /// Whether a request failed for lack of permission.
 #[must_use]
@@ -33,7 +39,7 @@ pub(crate) fn name_of(code: ErrorCode) -> Cow<'static, str> {
     }
 }
 
-/// Adds to a record what the operation did. `None`: it needs no record. Writes to files are not
+/// Adds to a record what the operation did. `None`: it needs no record. Single writes are not
 /// recorded, nor are times and locks; all refusals are.
 pub(crate) fn describe_change<'a>(
     mut record: Record<'a>,
@@ -249,11 +255,8 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         CommandKind::ChangePrincipals { change, .. } => of_principals(change),
         CommandKind::Health(HealthCommand::Mute { code, seconds: 0 }) => ("unmute", None, code.to_string()),
         CommandKind::Health(HealthCommand::Mute { code, seconds }) => ("mute", None, format!("{code} for {seconds} s")),
-        CommandKind::SetAudit(settings) => {
-            let hosts = if settings.hosts { "with" } else { "without" };
-            let detail = format!("keeps {} bytes, {hosts} changes by hosts", settings.keep_bytes);
-            ("set-audit", None, detail)
-        }
+        CommandKind::SetAudit(settings) => ("set-audit", None, of_audit(*settings)),
+        CommandKind::ChangeFeed(change) if let Some(described) = of_feed(change) => described,
         CommandKind::Keys(KeyCommand::Record(event)) => of_keys(event),
         CommandKind::Revoke(name) => ("revoke-certificates", None, name.to_string()),
         CommandKind::EmptyTrash(entries) => {
@@ -265,6 +268,25 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         _ => return Vec::new(),
     };
     vec![record(action, inode, detail)]
+}
+
+fn of_audit(settings: AuditSettings) -> String {
+    let hosts = if settings.hosts {
+        "with changes by hosts"
+    } else {
+        WITHOUT_HOSTS
+    };
+    format!("keeps {} bytes, {hosts}", settings.keep_bytes)
+}
+
+fn of_feed(change: &FeedChange) -> Option<(&'static str, Option<InodeId>, String)> {
+    Some(match change {
+        FeedChange::Add(name, feed) => ("add-feed", Some(feed.directory), name.to_string()),
+        FeedChange::Remove(name) => ("remove-feed", None, name.to_string()),
+        FeedChange::RecordWrites(true) => ("set-audit", None, "with writes".to_owned()),
+        FeedChange::RecordWrites(false) => ("set-audit", None, WITHOUT_WRITES.to_owned()),
+        FeedChange::Advance(..) | FeedChange::SetMaxLag(..) => return None,
+    })
 }
 
 fn of_volume(directory: InodeId, change: VolumeChange) -> (&'static str, Option<InodeId>, String) {

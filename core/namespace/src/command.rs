@@ -4,6 +4,7 @@
 pub use dfs_chain::ClusterEvent;
 use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::feed::FeedChange;
 use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::keys::{KeyEvent, KeyReplacement, LogMark};
 use dfs_common::wire::members::MemberKey;
@@ -197,6 +198,10 @@ pub enum CommandKind {
     AllowInodes(InodeRequest),
     /// Like `Release`, by the mount itself, which has reported all that it made in the epoch.
     ReleaseReported(Hold),
+    /// From here on, rows and records have what the feed of changes needs. Earlier commands must
+    /// give the same rows whichever program applies them.
+    BeginEvents,
+    ChangeFeed(FeedChange),
 }
 
 /// Somebody has read a file, or has got the means to, for the audit trail.

@@ -6,6 +6,7 @@ use dfs_common::{HoldEpoch, InodeId, RoutingTable, SessionId, Timestamp};
 
 /// What an operation needs from outside.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Context<'a> {
     /// The leader's clock when it proposed the command. If the mount has already shown the change
     /// to a process, the mount's clock at that time.
@@ -17,6 +18,8 @@ pub struct Context<'a> {
     pub(crate) holds_in_volumes: bool,
     /// A removed directory stays in the trash for as long as its entries do.
     pub(crate) keeps_paths: bool,
+    /// A file's row says in which slot its name is.
+    pub(crate) keeps_slots: bool,
     /// The inode number that the mount has already shown for the new inode.
     pub inode: Option<InodeId>,
     pub caller: Caller,

@@ -29,6 +29,7 @@ mod conditions;
 mod conflicts;
 mod context;
 mod data_ids;
+mod home;
 mod inode_allowances;
 mod locked;
 mod name_hash;

@@ -10,6 +10,7 @@ use dfs_common::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::home::Home;
 use crate::obstacle::Growing;
 use crate::store::{self, Rows, StoreError, keys};
 
@@ -38,9 +39,7 @@ pub struct InodeRow {
     /// The inode whose access list governs this one: this one itself, or a directory from which it
     /// was inherited. `None`: there is none.
     pub guard: Option<InodeId>,
-    /// For anything but a directory: the directory with the only name that it has ever had. `None`:
-    /// it has had several names.
-    pub home: Option<InodeId>,
+    pub(crate) home: Home,
     pub volume: VolumeId,
     pub body: Body,
 }
@@ -241,7 +240,7 @@ impl InodeRow {
     pub(crate) const fn above(&self) -> Option<InodeId> {
         match self.body {
             Body::Directory { parent, .. } => Some(parent),
-            _ => self.home,
+            _ => self.home.directory(),
         }
     }
 

@@ -369,6 +369,7 @@ fn orphans_live_until_purged_and_others_go_at_once() {
         clear_suid: false,
         growing: false,
         cut: CutEpoch::NONE,
+        closes: false,
     };
     bench.change(NamespaceOp::CommitWrite { inode: file, commit }).unwrap();
     let orphans = bench.state.orphans(None, 10).unwrap();
@@ -564,6 +565,7 @@ fn a_commit_comes_before_the_attributes_it_travels_with() {
         clear_suid: false,
         growing: false,
         cut: CutEpoch::NONE,
+        closes: false,
     });
     let now = bench.entry(NamespaceOp::SetAttributes { inode, set, commit }).unwrap();
     assert_eq!((now.length_bytes, now.mtime, now.ctime), (100, old, bench.now()));
@@ -582,6 +584,7 @@ fn a_write_that_is_told_later_changes_the_file_when_it_was_made() {
             clear_suid: false,
             growing: false,
             cut: CutEpoch::NONE,
+            closes: false,
         };
         bench.entry(NamespaceOp::CommitWrite { inode, commit }).unwrap()
     };
@@ -614,6 +617,7 @@ fn writes_extend_and_lengths_are_exact() {
             clear_suid,
             growing: false,
             cut,
+            closes: false,
         };
         bench.entry(NamespaceOp::CommitWrite { inode, commit })
     };
@@ -649,6 +653,7 @@ fn a_file_grows_only_by_what_was_written_since_its_last_cut() {
             clear_suid: false,
             growing: false,
             cut: CutEpoch(cut),
+            closes: false,
         };
         bench.entry(NamespaceOp::CommitWrite { inode, commit })
     };
@@ -805,6 +810,7 @@ fn a_write_without_privileges_takes_a_capability_away() {
         growing: false,
         cut: CutEpoch::NONE,
         sparse: false,
+        closes: false,
     };
     bench.change(NamespaceOp::CommitWrite { inode, commit }).unwrap();
     let left = bench.read(NamespaceRead::ListXattr { inode });

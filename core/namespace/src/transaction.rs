@@ -10,6 +10,7 @@ use dfs_common::{ErrorCode, Hold, InodeId, SessionId, Timestamp, TrashId, TrashT
 use super::locked;
 use super::rows::{Body, Counters, DentryRow, HoldRow, InodeRow, OrphanRow, TrashParentRow, TrashRow};
 use crate::context::Context;
+use crate::home::Home;
 use crate::name_hash::NameHash;
 use crate::obstacle::{Growing, Obstacle, OpError, OpResult};
 use crate::refusal::Refusal;
@@ -223,6 +224,15 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     pub(crate) fn put_inode(&mut self, inode: InodeId, row: &InodeRow) -> OpResult<()> {
         self.rows.put(keys::inode(inode), row.encode()?);
         Ok(())
+    }
+
+    /// The home of a file whose only name is in this slot.
+    pub(crate) const fn home(&self, directory: InodeId, slot: Slot) -> Home {
+        if self.context.keeps_slots {
+            Home::At(directory, slot)
+        } else {
+            Home::In(directory)
+        }
     }
 
     /// Notes that users may do less with this inode than before.

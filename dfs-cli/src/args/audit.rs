@@ -104,6 +104,9 @@ pub(crate) enum AuditVerb {
         /// Whether changes of names and attributes by hosts are recorded; those by users always are
         #[arg(long, value_name = "BOOL", action = ArgAction::Set)]
         hosts: Option<bool>,
+        /// Whether finished writes are recorded, which `dfs watch` and `dfs feed` then show
+        #[arg(long, value_name = "BOOL", action = ArgAction::Set)]
+        writes: Option<bool>,
         #[command(flatten)]
         show: ShowArgs,
     },

@@ -12,6 +12,7 @@ mod witness;
 use std::time::Duration;
 
 use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::feed::FeedChange;
 use serde::Serialize;
 
 use self::export::End;
@@ -29,6 +30,7 @@ struct SettingsView {
     keep_bytes: u64,
     hosts: bool,
     days: u32,
+    writes: bool,
 }
 
 pub(crate) fn run(verb: &AuditVerb) -> Outcome {
@@ -80,12 +82,17 @@ pub(crate) fn run(verb: &AuditVerb) -> Outcome {
             keep,
             days,
             hosts,
+            writes,
             show,
-        } => block_on(settings((*keep, *days), *hosts, show)),
+        } => block_on(settings((*keep, *days), (*hosts, *writes), show)),
     }
 }
 
-async fn settings((keep_bytes, days): (Option<u64>, Option<u32>), hosts: Option<bool>, show: &ShowArgs) -> Outcome {
+async fn settings(
+    (keep_bytes, days): (Option<u64>, Option<u32>),
+    (hosts, writes): (Option<bool>, Option<bool>),
+    show: &ShowArgs,
+) -> Outcome {
     let client = config::find(&show.cluster)?.connect_admin().await?;
     let mut settings = client.audit_settings().await?;
     if keep_bytes.is_some() || hosts.is_some() {
@@ -98,17 +105,23 @@ async fn settings((keep_bytes, days): (Option<u64>, Option<u32>), hosts: Option<
     if let Some(days) = days {
         client.set_audit_days(days).await?;
     }
+    if let Some(writes) = writes {
+        client.change_feed(FeedChange::RecordWrites(writes)).await?;
+    }
     let days = client.audit_days().await?;
+    let writes = client.feeds().await?.records_writes;
     client.close().await;
     let view = SettingsView {
         keep_bytes: settings.keep_bytes,
         hosts: settings.hosts,
         days,
+        writes,
     };
     output::print(show.output, &view, || {
-        let hosts = if view.hosts { "recorded" } else { "not recorded" };
+        let [hosts, writes] = [view.hosts, view.writes].map(|is| if is { "recorded" } else { "not recorded" });
         output::line(&format!(
-            "records up to {} are kept, and should reach back {days} days; changes by hosts are {hosts}",
+            "records up to {} are kept, and should reach back {days} days; changes by hosts are {hosts}; \
+             finished writes are {writes}",
             output::bytes(view.keep_bytes)
         ));
     })

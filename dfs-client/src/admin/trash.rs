@@ -145,7 +145,7 @@ impl AdminClient {
         Ok(())
     }
 
-    async fn ask(&self, request: &MetaRequest, what: &str) -> Result<MetaResponse> {
+    pub(super) async fn ask(&self, request: &MetaRequest, what: &str) -> Result<MetaResponse> {
         let deadline = Instant::now() + self.deadline;
         self.leader
             .ask(request, deadline, Duration::ZERO, &|| what.to_owned())

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
+use dfs_file::pending::Unannounced;
 use parking_lot::Mutex;
 
 use super::{Client, OpenDirectory, detached};
@@ -24,7 +25,7 @@ impl Client {
             Ok(())
         } else {
             detached(async move {
-                let flushed = mount.flush(&file, mount.deadline()).await;
+                let flushed = mount.flush_at_close(&file, mount.deadline()).await;
                 mount.publish(&file).await;
                 flushed
             })
@@ -118,7 +119,7 @@ impl Client {
 
 fn has_nothing_to_flush(file: &FileState) -> bool {
     let inner = file.inner.lock();
-    inner.is_quiet() && !inner.readers().is_owing()
+    inner.is_quiet() && !inner.readers().is_owing() && inner.unannounced() != Unannounced::Writes
 }
 
 /// The errors that were not reported yet.

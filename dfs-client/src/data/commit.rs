@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{LeaseRun, WriteRecall};
-use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, SetAttributes};
+use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp, SetAttributes};
 use dfs_common::{ErrorCode, InodeId, Result, SessionId, VolumeId};
 use dfs_file::attempt::CommitAttempt;
 use dfs_file::dirty::FLUSH_AGE_MS;
-use dfs_file::pending::CommitReason;
+use dfs_file::pending::{CommitReason, Unannounced};
 use dfs_net::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -20,12 +21,52 @@ use crate::meta::{Buffers, SYSTEM};
 use crate::mount::Mount;
 use crate::mount::state::FileState;
 
+/// How long a close waits for its announcement, so that it comes before what the program does next.
+const ANNOUNCE_PATIENCE: Duration = Duration::from_millis(250);
+
 impl Mount {
-    /// For close(2): sends everything to the chains, then commits it to metadata. Costs nothing if
-    /// nothing is pending.
+    /// Sends everything to the chains, then commits it to metadata. Costs nothing if nothing is
+    /// pending.
     pub(crate) fn flush<'a>(
         self: &'a Arc<Self>,
         file: &'a Arc<FileState>,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<()>> {
+        self.flush_for(file, CommitReason::Last, deadline)
+    }
+
+    /// The same for close(2), which also announces a finished write.
+    pub(crate) async fn flush_at_close(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
+        self.flush_for(file, CommitReason::Close, deadline).await?;
+        if file.inner.lock().unannounced() == Unannounced::Writes {
+            let (mount, file) = (Arc::clone(self), Arc::clone(file));
+            let announced = tokio::spawn(async move { mount.announce(&file).await });
+            if !self.session.is_leader_away() {
+                let _ = tokio::time::timeout(ANNOUNCE_PATIENCE, announced).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the group of a finished write that an earlier commit has covered. No data depends on
+    /// it, so no caller gets its error.
+    async fn announce(&self, file: &FileState) {
+        let (inode, commit) = (file.inode, file.inner.lock().take_announcement());
+        if let Some(commit) = commit
+            && self.check_session(file).is_ok()
+            && let Err(error) = self
+                .session
+                .change(SYSTEM, NamespaceOp::CommitWrite { inode, commit }, self.deadline())
+                .await
+        {
+            tracing::info!(inode = inode.0, "the feed of changes may miss this write: {error}");
+        }
+    }
+
+    fn flush_for<'a>(
+        self: &'a Arc<Self>,
+        file: &'a Arc<FileState>,
+        reason: CommitReason,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
@@ -33,7 +74,7 @@ impl Mount {
                 return Ok(());
             }
             self.drain(file, deadline).await?;
-            self.commit(file, CommitReason::Last, None, deadline).await?;
+            self.commit(file, reason, None, deadline).await?;
             // A change of the file may have been refused after the mount had shown it. Each handle
             // reports that (`Session::refused`).
             self.forget_foreseen();
@@ -84,7 +125,9 @@ impl Mount {
                 // usual.
                 Err(error) if error.code == ErrorCode::HoldLost => {
                     self.stop_growing(file, deadline).await?;
-                    reason = CommitReason::Last;
+                    if reason != CommitReason::Close {
+                        reason = CommitReason::Last;
+                    }
                 }
                 // Another mount has cut the file since the data was written, so some of it may be
                 // gone.
@@ -158,7 +201,7 @@ impl Mount {
     /// After the last close, in a task of its own: commits what is pending, then drops the file's
     /// state.
     pub(crate) async fn finish(self: &Arc<Self>, file: &Arc<FileState>) {
-        if let Err(error) = self.flush(file, self.deadline()).await {
+        if let Err(error) = self.flush_for(file, CommitReason::Close, self.deadline()).await {
             tracing::warn!(
                 inode = file.inode.0,
                 "it could not be flushed after its last close: {error}"
@@ -173,6 +216,9 @@ impl Mount {
             }
         }
         self.forget_if_idle(file);
+        if file.inner.lock().unannounced() != Unannounced::Nothing {
+            self.announce(file).await;
+        }
     }
 
     /// Commits what is on the chains, in a task of its own.

@@ -217,6 +217,7 @@ impl Mount {
             growing: false,
             cut: file.inner.lock().cut(),
             sparse: true,
+            closes: false,
         };
         let inode = file.inode;
         let op = NamespaceOp::CommitWrite { inode, commit };

@@ -89,6 +89,7 @@ fn op(kind: u8, at: InodeId, other: InodeId, number: u8, value: u32) -> Namespac
                 clear_suid: true,
                 growing: value.is_multiple_of(2),
                 cut: CutEpoch::NONE,
+                closes: false,
             }),
         },
         7 => NamespaceOp::CommitWrite {
@@ -100,6 +101,7 @@ fn op(kind: u8, at: InodeId, other: InodeId, number: u8, value: u32) -> Namespac
                 clear_suid: value.is_multiple_of(5),
                 growing: value.is_multiple_of(4),
                 cut: CutEpoch::NONE,
+                closes: false,
             },
         },
         8 => NamespaceOp::SetLength {

@@ -10,6 +10,7 @@ use super::audit::{AuditAnswer, AuditRequest};
 pub use super::awaited::{AwaitedAnswer, AwaitedLock, MAX_BEHIND, WaitId};
 use super::callback::{CallbackDone, CallbackRequest, FileUse};
 pub use super::change::{ChangeAnswer, ChangeRequest, HeldChange, InodeVersion, Premise, Shown};
+use super::feed::{EventPage, EventQuery, Feeds};
 use super::health::{HealthEvents, HealthRequest};
 pub use super::hold::Reservation;
 use super::hold::{HeldDirectory, HoldRequest, InodeRequest, Reserved};
@@ -26,6 +27,7 @@ use super::routing::RoutingUpdate;
 pub use super::status::*;
 use super::trash::TrashEntry;
 pub use super::update::{AllowanceRequest, NodeAction, Update};
+use super::usage::{Unread, UsagePage};
 use crate::access::{Capability, UserId};
 use crate::chain::{Rest, RoutingTable};
 use crate::conflict::{ConflictEntry, ConflictId, Divergence, Verdict};
@@ -202,6 +204,19 @@ pub enum MetaRequest {
     KeyServers,
     /// The same for both groups, with host names.
     MovedServers,
+    /// Events of files, waiting this long for a new record. It needs no session, because a reader
+    /// that stops must delay nobody.
+    FileEvents {
+        query: EventQuery,
+        token: Option<String>,
+        wait_ms: u32,
+    },
+    Feeds,
+    /// Adds up some of these directories, the last one first.
+    Usage {
+        unread: Vec<Unread>,
+        token: Option<String>,
+    },
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -320,6 +335,9 @@ pub enum MetaResponse {
     CalledBack(FileUse),
     KeyServers(Addresses),
     MovedServers(ServerAddresses),
+    FileEvents(EventPage),
+    Feeds(Feeds),
+    Usage(UsagePage),
 }
 
 impl MetaResponse {

@@ -13,6 +13,7 @@ pub mod backup;
 pub mod callback;
 mod change;
 mod disk_room;
+pub mod feed;
 mod file_key;
 pub mod health;
 pub mod hold;
@@ -33,6 +34,8 @@ mod status;
 pub mod storage;
 pub mod trash;
 pub mod update;
+pub mod usage;
+mod write_commit;
 
 use std::fmt;
 

@@ -1,5 +1,6 @@
 //! Operations on the namespace, as clients request them.
 
+pub use super::write_commit::WriteCommit;
 use serde::{Deserialize, Serialize};
 
 pub use super::access::{AccessAnswer, AccessExplained, SetAccess};
@@ -151,39 +152,6 @@ pub enum XattrMode {
     Create,
     /// `ENODATA` if it does not exist.
     Replace,
-}
-
-/// What a writer reports to the metadata group after its data is on the chains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WriteCommit {
-    /// The file is at least this long: the group keeps the greater of this and the recorded length.
-    /// `None` if only the content changed.
-    pub extend_to_bytes: Option<u64>,
-    /// Time of the last write. `None`: the leader's clock, unless the commit [is
-    /// bare](Self::is_bare).
-    pub mtime: Option<Timestamp>,
-    /// Clear setuid and setgid, as a write by an unprivileged user must.
-    pub clear_suid: bool,
-    /// The session holds the file and keeps extending it without reporting each new length.
-    /// `extend_to_bytes` is then a lower bound until the next commit. If the hold ends before that,
-    /// the group determines the length from the chunks. Ignored if the session does not hold the
-    /// file.
-    pub growing: bool,
-    /// The truncation epoch in which the data was written. A commit with a length is refused with
-    /// `StaleCut` if this is not the present epoch or if a cut is in progress: some of the data may
-    /// have been cut, however long the file is now.
-    pub cut: CutEpoch,
-    /// The file was extended over blocks that were not written.
-    pub sparse: bool,
-}
-
-impl WriteCommit {
-    /// Whether the commit only says that the file is growing, or has stopped growing. Then none of
-    /// the file's times change.
-    #[must_use]
-    pub const fn is_bare(&self) -> bool {
-        self.extend_to_bytes.is_none() && self.mtime.is_none() && !self.clear_suid
-    }
 }
 
 /// Changes. Each is one command in the metadata log and takes effect exactly once.

@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::audit::AuditSettings;
+use super::feed::FeedChange;
 use super::keys::KeyEvent;
 use crate::chain::MetaPlace;
 use crate::conflict::{ConflictId, Resolution};
@@ -90,6 +91,9 @@ pub enum Update {
         asker: NodeName,
         event: KeyEvent,
     },
+
+    // Administrators.
+    ChangeFeed(FeedChange),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

@@ -16,7 +16,7 @@ use super::access::{certificates, keys, users};
 use super::ask::Ask;
 use super::audit::trail;
 use super::cluster::{chains, health, status};
-use super::files::{conflicts, namespace, sessions};
+use super::files::{conflicts, events, namespace, sessions};
 use super::files::{trash, volumes};
 use super::grants::{existing, held_changes, holds};
 use super::shared::{Shared, not_leader};
@@ -159,6 +159,11 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         } => trash::list(shared, (session, top), after, limit).await,
         MetaRequest::MovedServers => super::cluster::machines::moved(shared).map(MetaResponse::MovedServers),
         MetaRequest::KeyServers => Ok(MetaResponse::KeyServers(shared.state.moved_key_servers()?)),
+        MetaRequest::FileEvents { query, token, wait_ms } => {
+            events::read(shared, (peer, token.as_deref()), query, (wait(wait_ms), time)).await
+        }
+        MetaRequest::Feeds => events::feeds(shared).await,
+        MetaRequest::Usage { unread, token } => events::usage(shared, (peer, token.as_deref()), unread).await,
         // Every server answers these, whether it leads or not; see `answer`.
         MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {
             Err(ErrorCode::BadMessage.into())

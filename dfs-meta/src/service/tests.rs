@@ -270,6 +270,7 @@ impl World {
                     clear_suid: false,
                     growing: true,
                     cut: dfs_common::CutEpoch::NONE,
+                    closes: false,
                 },
             };
             self.call(CLIENT, MetaRequest::Change(request)).await;

@@ -56,6 +56,8 @@ pub(super) async fn answer(
         Update::SetWriteFloor(level) => CommandKind::SetWriteFloor(level),
         Update::Mute { code, seconds } => CommandKind::Health(HealthCommand::Mute { code, seconds }),
         Update::SetAudit(settings) => CommandKind::SetAudit(settings),
+        // It comes every second from each feed, so it is not logged.
+        Update::ChangeFeed(change) => return shared.administer(by.once(CommandKind::ChangeFeed(change)), time).await,
         Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
     };
     info!(%peer, ?command, "an administrator's command");

@@ -54,6 +54,8 @@ impl Service for Requests {
             | MetaRequest::Trash { .. }
             | MetaRequest::DataOwners(_)
             | MetaRequest::Hold(_)
+            | MetaRequest::FileEvents { .. }
+            | MetaRequest::Usage { .. }
             | MetaRequest::Audit(_) => 1,
             _ => 0,
         };
@@ -79,6 +81,8 @@ impl Service for Requests {
                 what: Update::Allow(_), ..
             })
             | MetaRequest::Opens { .. }
+            | MetaRequest::FileEvents { .. }
+            | MetaRequest::Usage { .. }
             | MetaRequest::Report { .. }
             | MetaRequest::Consensus { .. } => (Class::Short, 0),
             _ => (Class::Upkeep, 0),
@@ -89,7 +93,10 @@ impl Service for Requests {
             indirect_cost: CHANGE_COST * changes as u32 + PAGE_COST * directories as u32,
             payload_bytes: 0,
             answer_bytes: directories.saturating_mul(PAGE_BYTES),
-            waits: matches!(request, MetaRequest::Routing { .. } | MetaRequest::Recalls(_)),
+            waits: matches!(
+                request,
+                MetaRequest::Routing { .. } | MetaRequest::Recalls(_) | MetaRequest::FileEvents { wait_ms: 1.., .. }
+            ),
         }
     }
 

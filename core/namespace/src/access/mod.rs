@@ -218,6 +218,28 @@ impl<'a, V: View> Checker<'a, V> {
         self.both(inode, row, posix, granted)
     }
 
+    /// Whether the user may search and list this directory, if they can reach it. The row may be an
+    /// earlier one of a directory that is gone.
+    pub(crate) fn directory_rights(&self, inode: InodeId, row: &InodeRow) -> OpResult<Rights> {
+        // Its POSIX list went with it, and the group's bits are only the mask of that list.
+        if row.xattr_bytes > 0 && !self.owns(row) && self.view.row(inode)?.is_none() {
+            return Ok(Rights::default());
+        }
+        self.rights(inode, row)
+    }
+
+    /// Checks that the user may list the directory with attributes, whoever holds it.
+    pub(crate) fn may_walk(&self, inode: InodeId, row: &InodeRow) -> OpResult<()> {
+        self.reach(inode)?;
+        match self.rights(inode, row)? {
+            may if may.read && may.execute => Ok(()),
+            _ => {
+                self.need_granted("list", inode, row, Permissions::READ)?;
+                Err(self.denied("list", inode, Lack::Bits))
+            }
+        }
+    }
+
     /// Whether the user may read and write the file's data. Permission bits do not limit the owner,
     /// since a file stays open when they change, and may be created without them.
     fn data(&self, inode: InodeId, row: &InodeRow) -> OpResult<(bool, bool)> {

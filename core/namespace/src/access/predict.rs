@@ -9,6 +9,7 @@ use dfs_common::{ErrorCode, InodeId, LastCuts, Permissions, Rights, TrashId, Use
 
 use super::Checker;
 use super::view::View;
+use crate::home::Home;
 use crate::obstacle::OpResult;
 use crate::rows::{Body, InodeRow, TrashRow, XattrRow};
 
@@ -62,7 +63,7 @@ fn outline(attributes: &Attributes, list: ListGrant) -> InodeRow {
         growing: false,
         // The mount knows what the list grants for each inode, but not where the list is.
         guard: (list != ListGrant::NoList).then_some(attributes.inode),
-        home: None,
+        home: Home::Unknown,
         volume: attributes.volume,
         body,
     }

@@ -8,6 +8,7 @@ use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, ValidName, Vers
 use super::acl;
 use super::link::check_room;
 use crate::data_ids;
+use crate::home::Home;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow};
@@ -223,7 +224,8 @@ fn add<S: Rows + ?Sized>(
     mode: NewMode,
     body: NewBody<'_>,
 ) -> OpResult<NamespaceChange> {
-    let (inode, row) = new_row(tx, (parent, &directory), mode, body)?;
+    let (inode, mut row) = new_row(tx, (parent, &directory), mode, body)?;
+    row.home = tx.home(parent, slot);
     tx.count_entries(&mut directory, 1)?;
     tx.put_inode(parent, &directory)?;
     tx.put_entry(parent, slot, (inode, row.kind()), name)?;
@@ -265,7 +267,7 @@ fn new_row<S: Rows + ?Sized>(
         hold: hold.filter(|_| tx.context.holds_in_volumes || directory.volume == VolumeId::DEFAULT),
         growing: false,
         guard: directory.guard,
-        home: Some(parent),
+        home: Home::In(parent),
         volume: directory.volume,
         body,
     };

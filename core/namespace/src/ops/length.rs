@@ -122,6 +122,9 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
     row: &mut InodeRow,
     commit: &WriteCommit,
 ) -> OpResult<()> {
+    if commit.is_announcement() {
+        return Ok(());
+    }
     let grows_to = commit.extend_to_bytes.unwrap_or(0);
     if let Body::Regular { length_bytes, cut, .. } = &row.body
         && is_stale(commit, *cut)

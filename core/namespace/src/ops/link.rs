@@ -4,6 +4,7 @@ use dfs_common::inode_rules::{LinkRefusal, check_link, has_room_for_link};
 use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{ErrorCode, InodeId, ValidName};
 
+use crate::home::Home;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
 use crate::rows::{InodeRow, OrphanRow};
@@ -39,7 +40,11 @@ pub(crate) fn link<S: Rows + ?Sized>(
         Err(LinkRefusal::Privileged) => return Err(Refusal::PrivilegesOfOther(inode).into()),
         Err(LinkRefusal::TooManyNames) => return Err(Refusal::TooManyNames(inode).into()),
     }
-    row.home = (row.nlink == 0).then_some(parent);
+    row.home = if row.nlink == 0 {
+        tx.home(parent, slot)
+    } else {
+        Home::Unknown
+    };
     row.nlink += 1;
     row.touch_ctime(tx.now());
     tx.count_entries(&mut directory, 1)?;

@@ -170,7 +170,7 @@ fn record_move<S: Rows + ?Sized>(
     if let Body::Directory { parent, place, .. } = &mut row.body {
         (*parent, *place) = (directory, slot.0);
     }
-    row.home = row.home.and(Some(directory));
+    row.home = row.home.moved(tx.home(directory, slot));
     tx.put_inode(inode, row)
 }
 

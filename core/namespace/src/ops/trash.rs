@@ -79,7 +79,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
         check_room(parent, &directory)?;
         directory.nlink += 1;
     } else {
-        row.home = row.home.and(Some(parent));
+        row.home = row.home.moved(tx.home(parent, slot));
         tx.rows.delete(keys::trash(id));
         if inode != id.inode {
             keep_access_list(tx, &mut row, (id.inode, inode))?;

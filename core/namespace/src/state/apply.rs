@@ -41,6 +41,7 @@ impl<S: Store> State<S> {
             .map(|command| applier.apply(command))
             .collect::<Result<Vec<_>, _>>()?;
 
+        applier.forget_departures()?;
         let mut counters = applier.counters;
         let changed_routing = match applier.routing {
             Cow::Borrowed(_) => None,
@@ -56,18 +57,24 @@ impl<S: Store> State<S> {
             super::routing_rows::change(&self.store, &mut batch, &routing, table)?;
         }
         batch.put(keys::POSITION.to_vec(), position.to_vec());
-        self.commit(batch, counters, changed_routing)?;
+        self.commit(batch, (counters, audit.records()), changed_routing)?;
         *parents = known_parents;
         Ok(outcomes)
     }
 
-    fn commit(&self, batch: Batch, counters: Counters, routing: Option<Arc<RoutingTable>>) -> Result<(), StoreError> {
+    fn commit(
+        &self,
+        batch: Batch,
+        (counters, records): (Counters, u64),
+        routing: Option<Arc<RoutingTable>>,
+    ) -> Result<(), StoreError> {
         let mut cache = self.cache.write();
         if let Some(shadow) = &mut cache.shadow {
             shadow.before(&self.store, &batch)?;
         }
         self.store.commit(batch)?;
         cache.counters = counters;
+        cache.records = records;
         if let Some(routing) = routing {
             cache.routing = routing;
         }
@@ -196,6 +203,8 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::SetAudit(settings) => self.set_audit(*settings),
             CommandKind::SetAuditDays(days) => self.set_audit_days(*days),
             CommandKind::MoveKeys { server, place } => self.move_keys(*server, *place),
+            CommandKind::BeginEvents => self.begin_events(),
+            CommandKind::ChangeFeed(change) => self.change_feed(change),
             CommandKind::By { .. } | CommandKind::Once { .. } => {
                 Ok(Outcome::Administered(Err(ErrorCode::BadMessage.into())))
             }

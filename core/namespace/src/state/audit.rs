@@ -50,7 +50,7 @@ impl<S: Store> State<S> {
         self.audit_segments_at(from.unwrap_or(open), SEGMENTS_TOGETHER)
     }
 
-    fn audit_segments_at(&self, from: u64, limit: usize) -> Result<(u64, Vec<Vec<u8>>), StoreError> {
+    pub(super) fn audit_segments_at(&self, from: u64, limit: usize) -> Result<(u64, Vec<Vec<u8>>), StoreError> {
         let _cache = self.cache.read();
         let (from, end) = (keys::audit_segment(from), keys::audit_segment(u64::MAX));
         let rows = self.store.scan(&from, &end, limit)?;
@@ -114,7 +114,7 @@ impl<S: Store> State<S> {
     }
 
     /// The last segment that begins at or before this record, or the oldest one.
-    fn audit_segment_of(&self, record: u64) -> Result<u64, StoreError> {
+    pub(super) fn audit_segment_of(&self, record: u64) -> Result<u64, StoreError> {
         let (mut low, _) = self.audit_segments_at(0, 1)?;
         let mut high = self.cache.read().counters.audit_segment;
         while low < high {

@@ -10,7 +10,7 @@ use dfs_common::{Error, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, Se
 use super::applier::Applier;
 use super::refusal::Refusal;
 use super::rows::SessionRow;
-use super::tokens;
+use super::{events, tokens};
 use crate::command::Outcome;
 use crate::context::Context;
 use crate::obstacle::{Obstacle, OpError};
@@ -191,12 +191,14 @@ impl<S: Store> Applier<'_, S> {
             Err(OpError::Obstructed(obstacle)) => return Ok(Done::Obstructed(obstacle)),
             Err(OpError::Answer(error)) => return Ok(Done::Answered(Err(error))),
         };
+        let events = events::settings(&self.rows)?;
         let context = Context {
             time: request.shown.map_or(time, |shown| shown.time.near(time, CLOCK_TRUST)),
             hold: request.hold,
             is_late,
             holds_in_volumes: !matches!(condition, Condition::Format18 | Condition::Format15),
             keeps_paths: !matches!(condition, Condition::Format15),
+            keeps_slots: events.is_some(),
             inode: request.shown.and_then(|shown| shown.inode),
             // A user's machine is not trusted to say who the user is.
             caller: actor
@@ -233,9 +235,8 @@ impl<S: Store> Applier<'_, S> {
         let is_final = answer
             .as_ref()
             .map_or_else(|error| error.retry_class() == RetryClass::Fatal, |_| true);
-        if is_final {
-            self.audit
-                .record_change((time, &session), actor.as_ref(), request, &answer);
+        if is_final && let Some(record) = self.audit.begin_change((time, &session), actor.as_ref(), request) {
+            self.record_change(record, (&request.op, &answer), events)?;
         }
         if is_final && !planted::is(Bug::NameDedupeForgets) {
             self.rows.put(answer_key, store::encode(&answer)?);

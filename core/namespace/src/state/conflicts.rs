@@ -8,6 +8,7 @@ use dfs_common::{DataId, InodeId};
 use super::machine::State;
 use super::rows::PAGE_ROWS;
 use crate::data_ids;
+use crate::home::Home;
 use crate::rows::{Body, DentryRow, InodeRow};
 use crate::store::keys::{self, Slot};
 use crate::store::{self, Row, Store, StoreError};
@@ -19,7 +20,7 @@ pub(super) const ANSWER_MAX_BYTES: usize = 512 << 10;
 const DEPTH_MAX: usize = 1_024;
 
 /// Entries of one directory that are searched for a file's name.
-const SEARCHED_ENTRIES_MAX: usize = 10_000;
+pub(super) const SEARCHED_ENTRIES_MAX: usize = 10_000;
 
 /// Whether a list of conflicts has the paths of their files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +101,7 @@ impl<S: Store> State<S> {
     }
 
     /// Calls `each` for the entries of a range until it returns `false`.
-    fn entries(
+    pub(super) fn entries(
         &self,
         (mut from, to): (Vec<u8>, Vec<u8>),
         mut each: impl FnMut(InodeId, DentryRow) -> bool,
@@ -161,7 +162,10 @@ impl<S: Store> State<S> {
                 Some(row) if row.is_directory() => {
                     paths.extend(self.path_of_directory(inode)?.map(|path| (inode, path)));
                 }
-                Some(InodeRow { home: Some(home), .. }) => {
+                Some(InodeRow {
+                    home: Home::In(home) | Home::At(home, _),
+                    ..
+                }) => {
                     files.entry(home).or_default().insert(inode);
                 }
                 _ => {}

@@ -13,6 +13,7 @@ use super::routing_rows;
 use super::rows::{FORMAT_VERSION, FormatRow};
 use super::shadow::Shadow;
 use super::trail::Audit;
+use crate::home::Home;
 use crate::name_hash::NameHash;
 use crate::rows::{Body, Counters, InodeRow};
 use crate::store::{self, Batch, Parents, Store, StoreError, keys};
@@ -32,6 +33,8 @@ pub struct Counts {
 pub(super) struct Cache {
     pub(super) routing: Arc<RoutingTable>,
     pub(super) counters: Counters,
+    /// The number of records that the audit trail has ever had.
+    pub(super) records: u64,
     /// Old values of rows that a running export still needs.
     pub(super) shadow: Option<Shadow>,
 }
@@ -125,7 +128,7 @@ fn first_rows(cluster: ClusterId) -> Result<Batch, StoreError> {
         hold: None,
         growing: false,
         guard: None,
-        home: None,
+        home: Home::Unknown,
         volume: VolumeId::DEFAULT,
         body: Body::Directory {
             parent: InodeId::ROOT,
@@ -176,9 +179,11 @@ pub(super) fn load<S: Store>(rows: &S, cluster: ClusterId) -> Result<Cache, Stor
             wanted: cluster,
         });
     }
+    let counters = store::get(rows, &keys::COUNTERS)?.ok_or_else(|| missing("counters"))?;
     Ok(Cache {
         routing: Arc::new(routing_rows::read(rows)?.ok_or_else(|| missing("routing table"))?),
-        counters: store::get(rows, &keys::COUNTERS)?.ok_or_else(|| missing("counters"))?,
+        records: Audit::load(rows, &counters)?.records(),
+        counters,
         shadow: None,
     })
 }

@@ -7,6 +7,7 @@ mod conflicts;
 mod costs;
 mod data_ids;
 mod decoders;
+mod events;
 mod file_keys;
 mod health;
 mod holds;
@@ -15,6 +16,7 @@ mod principals;
 mod quotas;
 mod tokens;
 mod trash;
+mod usage;
 mod volumes;
 mod xattrs;
 

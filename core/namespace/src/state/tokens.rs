@@ -80,9 +80,20 @@ pub(super) struct NewToken<'a> {
 /// # Errors
 /// `Unauthorized` if the user is disabled, or the token is no longer valid.
 pub(super) fn actor<R: Rows + ?Sized>(rows: &R, session: &SessionRow) -> OpResult<Option<(UserId, Actor)>> {
-    let Some(holder) = session.user else { return Ok(None) };
+    actor_of(
+        rows,
+        Reader {
+            user: session.user,
+            token: session.token,
+        },
+    )
+}
+
+/// The same without a session.
+pub(super) fn actor_of<R: Rows + ?Sized>(rows: &R, reader: Reader) -> OpResult<Option<(UserId, Actor)>> {
+    let Some(holder) = reader.user else { return Ok(None) };
     let user = enabled(rows, holder)?;
-    let Some(token) = session.token else {
+    let Some(token) = reader.token else {
         return Ok(Some((holder, acting(rows, holder, user)?)));
     };
     let asker = user.name;
@@ -98,6 +109,14 @@ pub(super) fn actor<R: Rows + ?Sized>(rows: &R, session: &SessionRow) -> OpResul
             map: None,
         },
     )))
+}
+
+/// Somebody who reads without a session.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reader {
+    /// `None`: a host or an administrator.
+    pub user: Option<UserId>,
+    pub token: Option<TokenId>,
 }
 
 fn of_holder<R: Rows + ?Sized>(rows: &R, id: TokenId, holder: Option<UserId>) -> OpResult<Token> {

@@ -4,12 +4,11 @@
 use dfs_audit::{Actor, Changes, Checkpoint, Record, RecordedPlace, SEGMENT_BYTES, Trail};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::meta::ChangeRequest;
-use dfs_common::wire::namespace::NamespaceChange;
-use dfs_common::{ClusterId, Error, NodeName, SessionId, Timestamp, User, UserId};
+use dfs_common::{ClusterId, NodeName, SessionId, Timestamp, User, UserId};
 
 use super::people::profile;
 use super::rows::{AuditRow, SessionRow};
-use crate::audit::{describe_change, describe_command, name_of};
+use crate::audit::{describe_command, name_of};
 use crate::command::{CommandKind, Denial, Open, Outcome};
 use crate::rows::Counters;
 use crate::store::{self, Batch, Overlay, Rows, StoreError, keys};
@@ -39,7 +38,22 @@ impl Audit {
         })
     }
 
-    fn push(&mut self, record: &Record<'_>) {
+    /// The number that the next record gets.
+    pub(super) const fn records(&self) -> u64 {
+        self.trail.head().records()
+    }
+
+    /// The segment that the next record goes to.
+    pub(super) const fn segment(&self) -> u64 {
+        self.trail.number()
+    }
+
+    /// The segments that this batch removes.
+    pub(super) const fn removed(&self) -> &std::ops::Range<u64> {
+        self.trail.removed()
+    }
+
+    pub(super) fn push(&mut self, record: &Record<'_>) {
         let segments_max = self.settings.keep_bytes / SEGMENT_BYTES as u64;
         self.trail.push(record, segments_max);
     }
@@ -60,27 +74,23 @@ type Asker = Option<NodeName>;
 
 /// Recording.
 impl Audit {
-    /// Records a change of the namespace.
-    pub(super) fn record_change(
-        &mut self,
+    /// The beginning of a record about a change of the namespace. `None`: it gets none.
+    pub(super) fn begin_change<'a>(
+        &self,
         (time, session): (Timestamp, &SessionRow),
-        user: Option<&dfs_common::actor::Actor>,
+        user: Option<&'a dfs_common::actor::Actor>,
         request: &ChangeRequest,
-        answer: &Result<NamespaceChange, Error>,
-    ) {
+    ) -> Option<Record<'a>> {
         let by = match user {
             Some(user) if user.map.is_some() => on_host(user.asker.as_str(), request.caller.uid),
             Some(user) => Actor::User(user.asker.as_str().into()),
-            None if !self.settings.hosts => return,
+            None if !self.settings.hosts => return None,
             None => Actor::Local {
                 host: session.client,
                 uid: request.caller.uid,
             },
         };
-        let record = Record::new(time, by, request.session, "");
-        if let Some(record) = describe_change(record, &request.op, answer) {
-            self.push(&record);
-        }
+        Some(Record::new(time, by, request.session, ""))
     }
 
     /// Records any other command.

@@ -22,6 +22,10 @@
 //! | `m` 0x10 | present findings and muted codes |
 //! | `m` 0x11 | the days that the audit trail should reach back |
 //! | `m` 0x12 | the routing table's version and settings |
+//! | `m` 0x13 | since which record the trail describes events, and whether it records writes |
+//! | `m` 0x14 | all feeds |
+//! | `P` directory(8) record(8) | where the directory was until that record moved or removed it |
+//! | `Q` segment(8) record(8) directory(8) | empty: that row goes with this segment of the trail |
 //! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
 //! | `O` id(16) | who has sent this request, and its outcome |
 //! | `N` place(8) | the id of one of the last requests |
@@ -84,6 +88,8 @@ pub const KEY_LOG: [u8; 2] = [b'm', 0x0f];
 pub const HEALTH: [u8; 2] = [b'm', 0x10];
 pub const AUDIT_DAYS: [u8; 2] = [b'm', 0x11];
 pub const ROUTING_HEAD: [u8; 2] = [b'm', 0x12];
+pub const EVENTS: [u8; 2] = [b'm', 0x13];
+pub const FEEDS: [u8; 2] = [b'm', 0x14];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
@@ -383,6 +389,36 @@ pub fn second_id(key: &[u8]) -> Option<u64> {
 /// The slot in the key of a directory entry.
 pub fn slot_of(key: &[u8]) -> Option<Slot> {
     second_id(key).map(Slot)
+}
+
+pub fn departure(directory: InodeId, record: u64) -> Vec<u8> {
+    pair(b'P', directory.0, record)
+}
+
+/// The departures of a directory after this record.
+pub fn departures_after(directory: InodeId, record: u64) -> (Vec<u8>, Vec<u8>) {
+    (
+        departure(directory, record.saturating_add(1)),
+        departure(directory, u64::MAX),
+    )
+}
+
+/// The record in the key of a departure.
+pub fn departure_record(key: &[u8]) -> Option<u64> {
+    second_id(key)
+}
+
+pub fn departure_mark(segment: u64, record: u64, directory: InodeId) -> Vec<u8> {
+    [&pair(b'Q', segment, record)[..], &directory.0.to_be_bytes()].concat()
+}
+
+pub fn departure_marks(segments: &std::ops::Range<u64>) -> (Vec<u8>, Vec<u8>) {
+    (key(b'Q', segments.start), key(b'Q', segments.end))
+}
+
+/// The key of the departure that a mark stands for.
+pub fn marked_departure(mark: &[u8]) -> Option<Vec<u8>> {
+    Some([b"P", mark.get(17..25)?, mark.get(9..17)?].concat())
 }
 
 #[cfg(test)]

@@ -137,14 +137,19 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
     /// values before it and now.
     pub(crate) fn changed(&self, kind: u8) -> Result<Vec<Changed>, StoreError> {
         let (from, to) = ([kind], [kind + 1]);
-        let changed = self.current.range(&from, &to).map(|(key, after)| {
-            let before = match self.kept.get(key) {
-                Some(pending) => pending.map(<[u8]>::to_vec),
-                None => self.get_from_base(key)?,
-            };
-            Ok((key.clone(), before, after.clone()))
-        });
+        let changed = self
+            .current
+            .range(&from, &to)
+            .map(|(key, after)| Ok((key.clone(), self.before(key)?, after.clone())));
         changed.collect()
+    }
+
+    /// The value of a row before the present command.
+    pub(crate) fn before(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        match self.kept.get(key) {
+            Some(pending) => Ok(pending.map(<[u8]>::to_vec)),
+            None => self.get_from_base(key),
+        }
     }
 
     /// Keeps the rows of the present command, because it succeeded.

@@ -25,7 +25,11 @@ const fn purpose(request: &MetaRequest) -> &'static str {
         MetaRequest::WriteLease(_) => "write to files",
         MetaRequest::Running { .. } => "run programs",
         MetaRequest::CallBack(_) | MetaRequest::CallbackDone(_) => "share files",
-        MetaRequest::Read { .. } | MetaRequest::Recalls(_) | MetaRequest::Leased(_) => "read the namespace",
+        MetaRequest::Read { .. }
+        | MetaRequest::Recalls(_)
+        | MetaRequest::Leased(_)
+        | MetaRequest::FileEvents { .. }
+        | MetaRequest::Usage { .. } => "read the namespace",
         _ => "read the cluster's status",
     }
 }
@@ -53,6 +57,8 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::Running { .. }
             | MetaRequest::Capability { .. }
             | MetaRequest::Trash { .. }
+            | MetaRequest::FileEvents { .. }
+            | MetaRequest::Usage { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
             | MetaRequest::MovedServers
@@ -87,6 +93,8 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Capability { .. }
             | MetaRequest::Trash { .. }
+            | MetaRequest::FileEvents { .. }
+            | MetaRequest::Usage { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
             | MetaRequest::Volumes

@@ -44,6 +44,17 @@ impl Denials {
         });
     }
 
+    /// A request for the events below this directory has failed.
+    pub(crate) fn watch(&self, peer: NodeName, directory: InodeId, error: &Error) {
+        if is_denial(error.code) {
+            self.note(Denial {
+                action: "watch".to_owned(),
+                inode: Some(directory),
+                ..Denial::new(peer, SessionId::SYSTEM, error)
+            });
+        }
+    }
+
     /// Some of these reads may have been refused.
     pub(crate) fn reads(&self, session: SessionId, reads: &[NamespaceRead], answers: &[Result<NamespaceAnswer>]) {
         let Some(peer) = asker() else { return };

@@ -16,7 +16,10 @@ use crate::service::shared::Shared;
 /// nothing, or it is about the work of others.
 pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
     Some(match request {
-        MetaRequest::Routing { .. } | MetaRequest::Recalls(_) | MetaRequest::Report { .. } => return None,
+        MetaRequest::Routing { .. }
+        | MetaRequest::Recalls(_)
+        | MetaRequest::Report { .. }
+        | MetaRequest::FileEvents { .. } => return None,
         MetaRequest::Read { .. }
         | MetaRequest::Leased(LeasedRequest::Read { .. })
         | MetaRequest::ReservedCapability(_)
@@ -89,6 +92,12 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
     }
     if leadership.is_self {
         read_cluster(shared, &engine, readings);
+        if let Ok(all) = shared.state.feeds(shared.clock.command_time()) {
+            let behind = all.feeds.values().filter(|feed| feed.is_behind()).count();
+            let lag_seconds = all.feeds.values().map(|feed| feed.lag_seconds).max();
+            readings.set(Reading::FeedsBehind, behind as f64);
+            readings.set(Reading::FeedLagSeconds, lag_seconds.unwrap_or(0).into());
+        }
         read_key_service(shared, engine.leadership.term, readings);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use dfs_common::wire::feed::{FeedName, FeedStatus};
 use dfs_common::wire::meta::{
     ClusterStatus, KEEPERS_MAX, Keeper, MetaResponse, MetaStatus, OLD_ADDRESSES_MAX, OldAddress, PANICKED_MAX,
     Panicked, SessionStatus, ShortTrail, WRONG_CLOCKS_MAX, WrongClock,
@@ -253,6 +254,7 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         locked_out: BTreeMap::new(),
         unconfirmed: Vec::new(),
         short_trail: short_trail(shared)?,
+        late_feeds: late_feeds(shared)?,
         slow_links: soft.slow_links,
         expiring: shared.expiring.lock().list(shared.clock.command_time()),
         cluster: shared.cluster,
@@ -294,4 +296,10 @@ fn short_trail(shared: &Shared) -> Result<Option<ShortTrail>> {
         shared.state.audit_days()?,
     );
     Ok((seconds / (24 * 60 * 60) < wanted_days).then_some(ShortTrail { seconds, wanted_days }))
+}
+
+fn late_feeds(shared: &Shared) -> Result<BTreeMap<FeedName, FeedStatus>> {
+    let mut feeds = shared.state.feeds(shared.clock.command_time())?.feeds;
+    feeds.retain(|_, feed| feed.is_behind());
+    Ok(feeds)
 }

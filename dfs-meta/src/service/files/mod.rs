@@ -1,6 +1,7 @@
 //! Requests about sessions, names, volumes, the trash and conflicts.
 
 pub(crate) mod conflicts;
+pub(crate) mod events;
 pub(crate) mod namespace;
 pub(crate) mod sessions;
 pub(crate) mod trash;

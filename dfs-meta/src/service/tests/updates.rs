@@ -34,6 +34,7 @@ const fn kind(update: &Update) -> usize {
         Update::SetAudit(_) => 15,
         Update::SetAuditDays(_) => 16,
         Update::RecordKeyEvent { .. } => 17,
+        Update::ChangeFeed(_) => 18,
     }
 }
 
@@ -107,6 +108,7 @@ impl Sent<'_> {
                     hosts: true,
                 }),
                 Update::SetAuditDays(round),
+                Update::ChangeFeed(dfs_common::wire::feed::FeedChange::RecordWrites(round == 2)),
             ] {
                 self.done(update).await;
             }
@@ -242,7 +244,7 @@ async fn copies_of_every_update_change_nothing_more() {
         sent.done(Update::Revoke(CLIENT)).await;
         // As if the host had joined again.
         sent.send(CLIENT, open()).await;
-        assert_eq!(sent.kinds, (0..18).collect());
+        assert_eq!(sent.kinds, (0..19).collect());
 
         sent.repeat_all().await;
     };

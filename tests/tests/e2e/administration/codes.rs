@@ -83,6 +83,8 @@ sed -i "s|^data = .*|data = \"$L/small\"|" $D/nodes/meta-3/node.toml; serve $D/n
 fallocate -l $(($(df --output=avail -B1 small | tail -1) - 30000000)) small/filler
 raised META_NEARLY_FULL; rm small/filler; cleared META_NEARLY_FULL
 
+dfs feed add late --max-lag 1s; touch $M/news; survives FEED_BEHIND; dfs feed remove late; cleared FEED_BEHIND
+
 dfs audit settings --keep 1M; mkdir $M/many; seq -f "$M/many/%0200g" 8000 | xargs touch
 survives AUDIT_SHORT; dfs audit settings --days 0; cleared AUDIT_SHORT
 "#;

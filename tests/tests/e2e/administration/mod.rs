@@ -1,6 +1,7 @@
 //! What administrators type does what it says, on what it names. The tests are shell scripts.
 
 mod codes;
+mod feed;
 mod key_servers;
 mod paths;
 mod text;

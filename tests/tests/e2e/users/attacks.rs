@@ -117,6 +117,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         growing: false,
         cut: CutEpoch::NONE,
         sparse: false,
+        closes: false,
     };
     let set = |set| NamespaceOp::SetAttributes {
         inode,

@@ -171,6 +171,7 @@ impl Fixture {
             growing: false,
             cut: CutEpoch::default(),
             sparse: false,
+            closes: false,
         };
         let inode = self.target;
         self.bench

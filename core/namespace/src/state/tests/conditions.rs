@@ -53,6 +53,7 @@ fn extend_op(inode: InodeId, length_bytes: u64) -> NamespaceOp {
         clear_suid: false,
         growing: false,
         cut: CutEpoch::NONE,
+        closes: false,
     };
     NamespaceOp::CommitWrite { inode, commit }
 }

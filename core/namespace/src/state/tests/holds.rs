@@ -176,6 +176,7 @@ fn what_was_left_growing_is_not_looked_at_before_its_length_is_found() {
             clear_suid: false,
             growing,
             cut: dfs_common::CutEpoch::NONE,
+            closes: false,
         },
     };
     let growing = bench.told(commit(Some(100), true), hold.epoch, None);
@@ -248,6 +249,7 @@ fn a_length_is_not_found_while_the_hold_lasts() {
             clear_suid: false,
             growing,
             cut: dfs_common::CutEpoch::NONE,
+            closes: false,
         },
     };
     let length = |bench: &Bench| bench.stat(inode).unwrap().length_bytes;

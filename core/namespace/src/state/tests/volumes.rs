@@ -53,6 +53,7 @@ pub(super) const fn commit(length: u64) -> WriteCommit {
         growing: false,
         cut: CutEpoch::NONE,
         sparse: false,
+        closes: false,
     }
 }
 

@@ -1,0 +1,146 @@
+//! Finds the path that a directory had at the time of a record, and whether a reader may see it.
+
+use std::collections::hash_map::Entry;
+
+use dfs_common::actor::Actor;
+use dfs_common::wire::feed::{EventQuery, PathOrigin};
+use dfs_common::{InodeId, SessionId, ValidName};
+use rustc_hash::FxHashMap;
+
+use super::Departure;
+use crate::access::{Checker, DEPTH_MAX};
+use crate::obstacle::OpResult;
+use crate::rows::{Body, DentryRow, InodeRow};
+use crate::state::machine::State;
+use crate::store::keys::{self, Slot};
+use crate::store::{self, Store, StoreError};
+
+/// One directory on the way to the root.
+struct Level {
+    /// `None` for the root.
+    place: Option<(InodeId, ValidName)>,
+    /// The record that moved or removed it from there.
+    until: u64,
+    may_search: bool,
+    may_list: bool,
+}
+
+/// Where a directory was, for one reader.
+pub(super) enum Location {
+    Path(Vec<u8>),
+    /// Outside of what the reader watches or may see.
+    Hidden,
+    /// It lay deeper than [`DEPTH_MAX`].
+    Unknown,
+}
+
+/// Resolves the directories of one page. Records must come in order, and must have existed before
+/// the first call.
+pub(super) struct History<'a, S: Store> {
+    state: &'a State<S>,
+    query: EventQuery,
+    actor: Option<&'a Actor>,
+    levels: FxHashMap<InodeId, Level>,
+}
+
+impl<'a, S: Store> History<'a, S> {
+    pub(super) fn new(state: &'a State<S>, query: EventQuery, actor: Option<&'a Actor>) -> Self {
+        Self {
+            state,
+            query,
+            actor,
+            levels: FxHashMap::default(),
+        }
+    }
+
+    pub(super) fn locate(&mut self, directory: InodeId, record: u64) -> OpResult<Location> {
+        let watched = self.query.directory;
+        let is_whole = self.query.paths == PathOrigin::Root && self.actor.is_none();
+        let scope = self
+            .actor
+            .and_then(|actor| actor.scope)
+            .map_or(InodeId::ROOT, |scope| scope.directory);
+        let (mut at, mut names, mut is_watched, mut is_in_scope) = (directory, Vec::new(), false, false);
+        for _ in 0..=DEPTH_MAX {
+            let Some(level) = self.level(at, record)? else { break };
+            if !level.may_search || (at == directory && !level.may_list) {
+                return Ok(Location::Hidden);
+            }
+            is_watched |= at == watched;
+            is_in_scope |= at == scope;
+            let Some((parent, name)) = &level.place else {
+                let path = names
+                    .iter()
+                    .rev()
+                    .flat_map(|name: &ValidName| [b"/", name.as_bytes()])
+                    .flatten();
+                return Ok(if is_watched && is_in_scope {
+                    Location::Path(path.copied().collect())
+                } else {
+                    Location::Hidden
+                });
+            };
+            if is_whole || !is_watched {
+                names.push(name.clone());
+            }
+            at = *parent;
+        }
+        Ok(Location::Unknown)
+    }
+
+    fn level(&mut self, directory: InodeId, record: u64) -> OpResult<Option<&Level>> {
+        Ok(match self.levels.entry(directory) {
+            Entry::Occupied(known) if record < known.get().until => Some(known.into_mut()),
+            entry => read_level(self.state, self.actor, directory, record)?
+                .map(|level| &*entry.insert_entry(level).into_mut()),
+        })
+    }
+}
+
+/// Permissions are the present ones, or for a removed directory those that it had.
+fn read_level<S: Store>(
+    state: &State<S>,
+    actor: Option<&Actor>,
+    directory: InodeId,
+    record: u64,
+) -> OpResult<Option<Level>> {
+    let _cache = state.cache.read();
+    let rows = &state.store;
+    let present = InodeRow::get(rows, directory)?;
+    let (from, to) = keys::departures_after(directory, record);
+    let (place, until, row) = match (rows.scan(&from, &to, 1)?.pop(), present) {
+        (Some((key, value)), present) => {
+            let Departure { parent, name, row } = store::decode(&key, &value)?;
+            let until =
+                keys::departure_record(&key).ok_or_else(|| StoreError::Broken("a departure's key is short".into()))?;
+            (Some((parent, name)), until, present.unwrap_or(row))
+        }
+        (None, Some(row)) if directory == InodeId::ROOT => (None, u64::MAX, row),
+        (
+            None,
+            Some(
+                row @ InodeRow {
+                    nlink: 1..,
+                    body: Body::Directory { parent, place, .. },
+                    ..
+                },
+            ),
+        ) => {
+            let Some(entry) = store::get::<DentryRow, _>(rows, &keys::dentry(parent, Slot(place)))? else {
+                return Ok(None);
+            };
+            (Some((parent, entry.name)), u64::MAX, row)
+        }
+        (None, _) => return Ok(None),
+    };
+    let checker = actor.map(|actor| Checker::new(rows, state.hasher.as_ref(), SessionId::SYSTEM, actor));
+    let rights = checker
+        .map(|checker| checker.directory_rights(directory, &row))
+        .transpose()?;
+    Ok(Some(Level {
+        place,
+        until,
+        may_search: rights.is_none_or(|may| may.execute),
+        may_list: rights.is_none_or(|may| may.read),
+    }))
+}

@@ -1,0 +1,67 @@
+//! `dfs watch`: prints events, with the paths that this machine uses.
+
+use std::io::{ErrorKind, Write};
+use std::os::unix::ffi::OsStrExt;
+
+use dfs_common::wire::feed::{EventQuery, EventStart, FileEvent, PathOrigin};
+
+use super::line::{Line, joined};
+use super::source::Source;
+use crate::args::WatchArgs;
+use crate::failure::{Code, Outcome};
+use crate::namespace::place::{Place, Use};
+use crate::output;
+use crate::system::runtime::block_on;
+
+pub(crate) fn watch(arguments: &WatchArgs) -> Outcome {
+    block_on(print_events(arguments))
+}
+
+/// The directory to watch, and the only path in it that matters, if a file was named.
+fn directory_of(named: Place) -> Outcome<(Place, Option<Vec<u8>>)> {
+    match (named.path.parent(), named.path.file_name()) {
+        (Some(parent), Some(name)) if !named.path.is_dir() => {
+            Ok((Place::of_directory(parent)?, Some([b"/", name.as_bytes()].concat())))
+        }
+        _ => Ok((named, None)),
+    }
+}
+
+fn concerns(event: &FileEvent, only: Option<&[u8]>) -> bool {
+    only.is_none() || event.path.is_none() || event.path.as_deref() == only || event.kind.earlier_path() == only
+}
+
+async fn print_events(arguments: &WatchArgs) -> Outcome {
+    let (place, only) = directory_of(Place::of_directory(&arguments.path)?)?;
+    let cluster = place.connect(&arguments.cluster, Use::Read).await?;
+    let query = EventQuery {
+        directory: place.inode()?,
+        start: arguments
+            .after
+            .map_or(EventStart::Now, |id| EventStart::At(id.saturating_add(1))),
+        paths: PathOrigin::Watched,
+    };
+    let mut source = Source::new(cluster.client, cluster.loaded, cluster.token, query);
+    let mut page = source.first().await?;
+    if arguments.after.is_none() {
+        let (named, last) = (arguments.path.display(), page.next.saturating_sub(1));
+        output::complain(&format!("watching {named} after id {last}"));
+    }
+    let prefix = place.path.as_os_str().as_bytes();
+    loop {
+        let events = page.events.iter().filter(|event| concerns(event, only.as_deref()));
+        let lines = events
+            .map(|event| Line::of(event, prefix))
+            .collect::<Outcome<Vec<_>>>()?;
+        match std::io::stdout().write_all(joined(&lines).as_bytes()) {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
+            written => written?,
+        }
+        if arguments.once && !page.has_more {
+            break;
+        }
+        page = source.next().await?;
+    }
+    source.client.close().await;
+    Ok(Code::Ok)
+}

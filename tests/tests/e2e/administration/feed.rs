@@ -1,0 +1,61 @@
+//! `dfs watch`, `dfs feed` and `dfs du`.
+
+use dfs_tests::DevCluster;
+
+use super::script;
+
+const EVENTS: &str = r#"
+brief() { jq -r '[.event, .from, .path, .bytes] | map(values) | join(" ")' "$@" | sed "s|$L/||g; s|$M|M|g" | paste -sd,; }
+has() { [ "$(brief "$1")" = "$2" ] || { brief "$1" >&2; false; }; }
+watch() { local to=$1; shift; dfs watch "$@" > $to 2> $to.log & soon grep -q watching $to.log; }
+dfs user add alice --to alice --role engineer --uid 1500
+dfs volume create $M/site --owner alice; install -d -m 700 $M/site/secret
+mkdir own; dfs mount --cluster alice/cluster.toml own
+dfs feed add files $M/site; dfs feed add piped $M/site; fails exists dfs feed add files; fails letters dfs feed add ../x
+fails 'no feed' dfs feed run absent --files out; fails 'not a program' dfs feed run piped -- absent
+fails administ dfs feed add mine own/site; fails 'may not' dfs watch own/site/secret
+watch all $M/site; watch hers own/site; hers=$!
+
+mkdir own/site/d; echo one > own/site/d/new; mv own/site/d/new own/site/d/f; echo x > $M/site/secret/s; touch $M/outside
+dd if=/dev/zero of=$M/site/d/f bs=1M count=20 conv=fsync status=none; mv $M/site/d $M/site/e
+is "$(dfs du $M/site -o json | jq -c '.[0] | [.bytes, .files, .directories]')" '[20971522,2,3]'
+fails 'left out: 1' dfs du own/site
+truncate -s 5 own/site/e/f; soon grep -q '"bytes":5\b' all; rm -r own/site/e
+expected() { echo "create $1/d,create $1/d/new,write $1/d/new 4,rename $1/d/new $1/d/f,$2write $1/d/f 20971520,rename $1/d $1/e,write $1/e/f 5,remove $1/e/f,remove $1/e"; }
+soon has hers "$(expected own/site '')"
+soon has all "$(expected M/site 'create M/site/secret/s,write M/site/secret/s 2,')"
+dfs watch $M/site --after "$(head -1 all | jq .id)" --once | cmp - <(tail -n +2 all)
+dfs user disable alice; ! wait $hers; grep -q disabled hers.log
+
+whole=$(expected /site 'create /site/secret/s,write /site/secret/s 2,')
+dfs feed run piped -- sh -c '[ -e ready ] && cat >> piped' 2> piped.log & soon grep -q 'sh has failed' piped.log; touch ready
+soon has piped "$whole"; is "$(head -1 piped | jq -r .by)" user:alice
+dfs feed run files --files out & soon grep -q '"remove","path":"/site/e"' -r out; kill -9 $!; wait $! || true
+mkdir $M/site/later; dfs feed run files --files out & soon grep -q later -r out; kill $!; wait $!
+cat out/*.jsonl > hourly; has hourly "$whole,create /site/later"
+is "$(dfs feed list -o json | jq '.[0].unread_records')" 0
+"#;
+
+#[test]
+fn events_of_all_mounts_arrive_in_order_where_they_may_be_seen() {
+    script(&DevCluster::up(), EVENTS);
+}
+
+fn through_nats(events: u32) {
+    let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/feed/nats.py");
+    script(
+        &DevCluster::up(),
+        &format!("python3 {driver} {events} > /proc/$PPID/fd/1"),
+    );
+}
+
+#[test]
+fn nats_gets_every_event_while_leader_exporter_and_broker_are_killed() {
+    through_nats(3_000);
+}
+
+#[test]
+#[ignore = "long: cargo xtask long feed"]
+fn at_length_through_nats() {
+    through_nats(100_000);
+}
