@@ -191,6 +191,7 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         HealthCode::FeedBehind => {
             use dfs_common::wire::feed::{Feed, FeedStatus};
             let feed = Feed {
+                number: 1,
                 directory: dfs_common::InodeId::ROOT,
                 next: 7,
                 max_lag_seconds: 300,

@@ -16,8 +16,7 @@ use dfs_common::{
 
 use crate::command::{CommandKind, Denial, HealthCommand, KeyCommand, Outcome};
 
-/// How the details of `set-audit` end when events stop being recorded.
-pub(crate) const WITHOUT_HOSTS: &str = "without changes by hosts";
+/// The detail of `set-audit` when finished writes stop being recorded.
 pub(crate) const WITHOUT_WRITES: &str = "without writes";
 
 /// Whether a request failed for lack of permission.
@@ -271,12 +270,8 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
 }
 
 fn of_audit(settings: AuditSettings) -> String {
-    let hosts = if settings.hosts {
-        "with changes by hosts"
-    } else {
-        WITHOUT_HOSTS
-    };
-    format!("keeps {} bytes, {hosts}", settings.keep_bytes)
+    let hosts = if settings.hosts { "with" } else { "without" };
+    format!("keeps {} bytes, {hosts} changes by hosts", settings.keep_bytes)
 }
 
 fn of_feed(change: &FeedChange) -> Option<(&'static str, Option<InodeId>, String)> {
@@ -285,7 +280,7 @@ fn of_feed(change: &FeedChange) -> Option<(&'static str, Option<InodeId>, String
         FeedChange::Remove(name) => ("remove-feed", None, name.to_string()),
         FeedChange::RecordWrites(true) => ("set-audit", None, "with writes".to_owned()),
         FeedChange::RecordWrites(false) => ("set-audit", None, WITHOUT_WRITES.to_owned()),
-        FeedChange::Advance(..) | FeedChange::SetMaxLag(..) => return None,
+        FeedChange::Advance { .. } | FeedChange::SetMaxLag(..) => return None,
     })
 }
 

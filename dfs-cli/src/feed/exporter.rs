@@ -41,6 +41,7 @@ impl Receiver {
 
 struct Exporter {
     name: FeedName,
+    number: u64,
     source: Source,
     receiver: Receiver,
     delivered: u64,
@@ -75,6 +76,7 @@ pub(super) async fn run(arguments: &FeedRunArgs) -> Outcome {
     let source = Source::new(client, loaded, None, query);
     let mut exporter = Exporter {
         name,
+        number: feed.number,
         source,
         receiver,
         delivered: feed.next,
@@ -128,7 +130,11 @@ impl Exporter {
         if self.stored < self.delivered {
             self.source
                 .client
-                .change_feed(FeedChange::Advance(self.name.clone(), self.delivered))
+                .change_feed(FeedChange::Advance {
+                    name: self.name.clone(),
+                    number: self.number,
+                    next: self.delivered,
+                })
                 .await?;
             self.stored = self.delivered;
         }

@@ -98,6 +98,7 @@ async fn add(
         .map_err(Failure::plain)?;
     let next = page.events.first().map_or(page.next, |first| first.id);
     let feed = Feed {
+        number: 0,
         directory,
         next,
         max_lag_seconds,

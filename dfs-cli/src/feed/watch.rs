@@ -3,6 +3,7 @@
 use std::io::{ErrorKind, Write};
 use std::os::unix::ffi::OsStrExt;
 
+use dfs_common::InodeId;
 use dfs_common::wire::feed::{EventQuery, EventStart, FileEvent, PathOrigin};
 
 use super::line::{Line, joined};
@@ -27,12 +28,16 @@ fn directory_of(named: Place) -> Outcome<(Place, Option<Vec<u8>>)> {
     }
 }
 
-fn concerns(event: &FileEvent, only: Option<&[u8]>) -> bool {
-    only.is_none() || event.path.is_none() || event.path.as_deref() == only || event.kind.earlier_path() == only
+/// An event without a path is matched by the inode that the file had at the start.
+fn concerns(event: &FileEvent, (only, inode): (Option<&[u8]>, InodeId)) -> bool {
+    let is_named = event.path.as_deref() == only || event.kind.earlier_path() == only;
+    only.is_none() || is_named || (event.path.is_none() && event.inode.is_none_or(|it| it == inode))
 }
 
 async fn print_events(arguments: &WatchArgs) -> Outcome {
-    let (place, only) = directory_of(Place::of_directory(&arguments.path)?)?;
+    let named = Place::of_directory(&arguments.path)?;
+    let inode = named.inode()?;
+    let (place, only) = directory_of(named)?;
     let cluster = place.connect(&arguments.cluster, Use::Read).await?;
     let query = EventQuery {
         directory: place.inode()?,
@@ -49,7 +54,10 @@ async fn print_events(arguments: &WatchArgs) -> Outcome {
     }
     let prefix = place.path.as_os_str().as_bytes();
     loop {
-        let events = page.events.iter().filter(|event| concerns(event, only.as_deref()));
+        let events = page
+            .events
+            .iter()
+            .filter(|event| concerns(event, (only.as_deref(), inode)));
         let lines = events
             .map(|event| Line::of(event, prefix))
             .collect::<Outcome<Vec<_>>>()?;

@@ -7,7 +7,6 @@ use dfs_file::pending::Unannounced;
 use parking_lot::Mutex;
 
 use super::{Client, OpenDirectory, detached};
-use crate::mount::state::FileState;
 use crate::mount::{Handle, Mount, Reported};
 use crate::options::SyncScope;
 
@@ -21,11 +20,16 @@ impl Client {
         let handle = self.handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
-        let outcome = if has_nothing_to_flush(&file) {
+        let writes = handle.mode.write;
+        let outcome = if has_nothing_to_flush(&handle) {
             Ok(())
         } else {
             detached(async move {
-                let flushed = mount.flush_at_close(&file, mount.deadline()).await;
+                let flushed = if writes {
+                    mount.flush_at_close(&file, mount.deadline()).await
+                } else {
+                    mount.flush(&file, mount.deadline()).await
+                };
                 mount.publish(&file).await;
                 flushed
             })
@@ -46,7 +50,7 @@ impl Client {
             Err(error) => return Some(Err(error)),
         };
         self.mount().forget_foreseen();
-        has_nothing_to_flush(&handle.file).then(|| late_error(self.mount(), &handle, &mut handle.closed.lock()))
+        has_nothing_to_flush(&handle).then(|| late_error(self.mount(), &handle, &mut handle.closed.lock()))
     }
 
     /// What was written survives a power loss of every node, within the bounds of the file's level.
@@ -117,9 +121,11 @@ impl Client {
     }
 }
 
-fn has_nothing_to_flush(file: &FileState) -> bool {
-    let inner = file.inner.lock();
-    inner.is_quiet() && !inner.readers().is_owing() && inner.unannounced() != Unannounced::Writes
+/// A reader's close does not finish what another descriptor writes.
+fn has_nothing_to_flush(handle: &Handle) -> bool {
+    let inner = handle.file.inner.lock();
+    let announces = handle.mode.write && inner.unannounced() == Unannounced::Writes;
+    inner.is_quiet() && !inner.readers().is_owing() && !announces
 }
 
 /// The errors that were not reported yet.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Result};
 use dfs_file::acknowledged::Entry;
@@ -45,7 +46,7 @@ impl Mount {
             let is_forgotten = inner.cuts_since(entry.cut).is_none();
             (inner.holes_since(entry.cut), is_forgotten)
         };
-        if holes.is_empty() && !is_forgotten {
+        if (holes.is_empty() && !is_forgotten) || planted::is(Bug::HoleRefilled) {
             return Ok(());
         }
         // Newer writes of this mount say nothing about this one.

@@ -83,7 +83,7 @@ impl Mount {
         let mut attempt = 0;
         loop {
             let (conditions, bases) = self.merge_bases(file, chain, &mut run, from, deadline).await?;
-            let cut = file.inner.lock().cut();
+            let mut cut = file.inner.lock().cut();
             if cut.is_cutting() {
                 return Err(Reason::Truncating(file.inode).into());
             }
@@ -95,13 +95,14 @@ impl Mount {
             if durability == Durability::Later {
                 self.note_start(file, chain);
             }
-            let sent = self
+            let mut sent = self
                 .send_run(file, chain, &run, (conditions.clone(), cut), durability, deadline)
                 .await;
-            let sent = sent.or_else(|error| match error.code {
-                ErrorCode::StaleCut if planted::is(Bug::StaleCutIgnored) => Ok(Placed::default()),
-                _ => Err(error),
-            });
+            if planted::is(Bug::StaleCutIgnored) && sent.as_ref().is_err_and(|error| error.code == ErrorCode::StaleCut)
+            {
+                self.refresh(file, deadline).await?;
+                (sent, cut) = (Ok(Placed::default()), file.inner.lock().cut());
+            }
             match sent {
                 Ok(written) => {
                     let number = match durability {

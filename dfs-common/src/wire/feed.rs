@@ -62,6 +62,8 @@ impl fmt::Display for FeedName {
 /// A consumer whose position the group stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Feed {
+    /// Tells it from an earlier feed of its name. The group assigns it.
+    pub number: u64,
     /// It gets the events below this directory.
     pub directory: InodeId,
     /// All events with lower ids have been delivered.
@@ -73,8 +75,12 @@ pub struct Feed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FeedChange {
     Add(FeedName, Feed),
-    /// Raises [`Feed::next`]. It never falls.
-    Advance(FeedName, u64),
+    /// Raises [`Feed::next`] of the feed with this name and number. It never falls.
+    Advance {
+        name: FeedName,
+        number: u64,
+        next: u64,
+    },
     SetMaxLag(FeedName, u32),
     Remove(FeedName),
     /// Whether finished writes are recorded.

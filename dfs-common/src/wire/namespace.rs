@@ -299,6 +299,12 @@ pub enum NamespaceOp {
 }
 
 impl NamespaceOp {
+    /// Whether it only announces a finished write, so that nothing is lost if it is refused.
+    #[must_use]
+    pub const fn is_announcement(&self) -> bool {
+        matches!(self, Self::CommitWrite { commit, .. } if commit.is_announcement())
+    }
+
     /// Whether a mount may make a change of this kind under its holds, and report it afterwards.
     #[must_use]
     pub const fn can_be_held(&self) -> bool {

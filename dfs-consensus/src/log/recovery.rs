@@ -5,7 +5,8 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, SendError, sync_channel};
 
 use dfs_common::{ClusterId, DiskCall};
 use parking_lot::Mutex;
@@ -41,7 +42,11 @@ pub(super) fn list_segments(directory: &Path) -> Result<BTreeMap<u64, PathBuf>, 
         let path = entry.map_err(LogError::io("listing", directory))?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         if path.extension().is_some_and(|extension| extension == "spare") {
-            std::fs::remove_file(&path).map_err(LogError::io("removing", &path))?;
+            match std::fs::remove_file(&path) {
+                // The helper of a closed log has removed it.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                removed => removed.map_err(LogError::io("removing", &path))?,
+            }
         } else if let Some(sequence) = name.strip_prefix("log-").and_then(|rest| rest.strip_suffix(".seg")) {
             let sequence = u64::from_str_radix(sequence, 16).map_err(|_| LogError::Rot {
                 path: path.clone(),
@@ -290,6 +295,10 @@ fn heal_tail(room: &Room, file: &File, path: &Path, bytes: &[u8], end: u64, size
     Ok(length)
 }
 
+/// Numbers the spares of this process. The helper of a closed log may still be at work, and would
+/// fill a new log's segment with zeros if their spares had one name.
+static SPARES: AtomicU64 = AtomicU64::new(0);
+
 /// Starts a thread that keeps one zero-filled file ready. It ends with the writer.
 fn spawn_spares(directory: PathBuf, size: u64, room: Arc<Room>) -> Result<Spares, LogError> {
     let (want, wanted) = sync_channel::<()>(1);
@@ -299,13 +308,13 @@ fn spawn_spares(directory: PathBuf, size: u64, room: Arc<Room>) -> Result<Spares
     std::thread::Builder::new()
         .name("meta-log-spare".into())
         .spawn(move || {
-            let mut number = 0_u64;
             while wanted.recv().is_ok() {
-                number += 1;
+                let number = SPARES.fetch_add(1, Ordering::Relaxed);
                 let path = directory.join(format!("next-{number}.spare"));
                 match zero_file(&room, &path, size) {
                     Ok(_) => {
-                        if give.send((path, size)).is_err() {
+                        if let Err(SendError((unused, _))) = give.send((path, size)) {
+                            let _ = std::fs::remove_file(unused);
                             return;
                         }
                     }

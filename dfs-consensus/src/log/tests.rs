@@ -290,3 +290,23 @@ async fn those_who_speak_for_this_server_wait_for_its_disk() {
         .expect("the waiter must not hang");
     log.close();
 }
+
+/// The helper of a closed log may still be filling its spare with zeros.
+#[test]
+fn two_logs_never_share_a_spare() {
+    let dir = tempfile::tempdir().unwrap();
+    let spare = || {
+        let log = Log::open(&options(dir.path())).unwrap();
+        loop {
+            let mut paths = std::fs::read_dir(dir.path())
+                .unwrap()
+                .map(|entry| entry.unwrap().path());
+            if let Some(path) = paths.find(|path| path.extension().is_some_and(|it| it == "spare")) {
+                log.close();
+                return path;
+            }
+            std::thread::yield_now();
+        }
+    };
+    assert_ne!(spare(), spare());
+}

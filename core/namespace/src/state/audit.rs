@@ -15,6 +15,9 @@ const SEGMENTS_TOGETHER: usize = 64;
 
 impl<S: Store> Applier<'_, S> {
     pub(super) fn set_audit(&mut self, settings: AuditSettings) -> Result<Outcome, StoreError> {
+        if !self.audit.records_hosts() {
+            self.restart_events()?;
+        }
         self.audit.set(&mut self.rows, settings)?;
         Ok(Outcome::Administered(Ok(())))
     }

@@ -67,18 +67,22 @@ impl<S: Store> Applier<'_, S> {
         time: Timestamp,
     ) -> Result<Outcome, StoreError> {
         let mut answers: Vec<Answer> = Vec::new();
+        let mut has_lost = false;
         for (request, condition) in requests {
             if self.rows.must_pause() {
                 return Ok(Outcome::Paused);
             }
             // A program may have removed a file only because it had made the copy that was refused.
-            let is_unsafe = request.op.removes_names() && answers.iter().any(Result::is_err);
+            let is_unsafe = request.op.removes_names() && has_lost;
             let condition = match condition {
                 Condition::Premise(_) if is_unsafe => Condition::Premise(&Premise::Hold),
                 other => other,
             };
             match self.change(request, condition, time)? {
-                Done::Answered(answer) => answers.push(answer),
+                Done::Answered(answer) => {
+                    has_lost |= answer.is_err() && !request.op.is_announcement();
+                    answers.push(answer);
+                }
                 Done::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),
             }
             self.rows.keep();

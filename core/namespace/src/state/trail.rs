@@ -38,6 +38,10 @@ impl Audit {
         })
     }
 
+    pub(super) const fn records_hosts(&self) -> bool {
+        self.settings.hosts
+    }
+
     /// The number that the next record gets.
     pub(super) const fn records(&self) -> u64 {
         self.trail.head().records()

@@ -24,7 +24,7 @@
 //! | `m` 0x12 | the routing table's version and settings |
 //! | `m` 0x13 | since which record the trail describes events, and whether it records writes |
 //! | `m` 0x14 | all feeds |
-//! | `P` directory(8) record(8) | where the directory was until that record moved or removed it |
+//! | `P` directory(8) record(8) | where the directory was until that record, and its row |
 //! | `Q` segment(8) record(8) directory(8) | empty: that row goes with this segment of the trail |
 //! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
 //! | `O` id(16) | who has sent this request, and its outcome |

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::meta::{ChangeRequest, HeldChange, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse, Premise};
-use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
+use dfs_common::wire::namespace::NamespaceChange;
 use dfs_common::{Error, ErrorCode, Result};
 use dfs_tasks::contained;
 use tokio::time::Instant;
@@ -19,13 +19,6 @@ use crate::meta::session::Session;
 /// How long a change that nobody waits for stays in the queue, so that later ones can join its
 /// batch: one round of consensus costs about the same for one change as for many.
 const GATHER: Duration = Duration::from_millis(5);
-
-impl Entry {
-    /// Whether it only announces a finished write, so that nothing is lost if it is refused.
-    const fn is_announcement(&self) -> bool {
-        matches!(&self.op, NamespaceOp::CommitWrite { commit, .. } if commit.is_announcement())
-    }
-}
 
 impl Ahead {
     /// Waits for more changes to join the batch, unless a caller waits for the queued ones or the
@@ -89,7 +82,7 @@ impl Ahead {
                     drop(inner);
                     self.attention.notify_one();
                 }
-                Err(error) if entry.foreseen.is_moot(&error) || entry.is_announcement() => {}
+                Err(error) if entry.foreseen.is_moot(&error) || entry.op.is_announcement() => {}
                 Err(error) => self.fail(entry, &error),
             }
         }

@@ -138,7 +138,8 @@ impl World {
         match request {
             MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => {
                 self.counts.changes += 1;
-                self.counts.commits += u64::from(matches!(change.op, NamespaceOp::CommitWrite { .. }));
+                self.counts.commits +=
+                    u64::from(matches!(change.op, NamespaceOp::CommitWrite { .. }) && !change.op.is_announcement());
             }
             MetaRequest::KeepAlive(report) => {
                 let known = self.opened.entry(report.session).or_default();

@@ -506,7 +506,7 @@ impl Author {
         ]);
     }
 
-    /// A hole is punched into unsynced writes, and then the nodes lose power.
+    /// A hole is punched into unsynced writes, before or after the nodes lose power.
     fn hole(&mut self, m: u8, steps: &mut Vec<Step>) {
         let (at, len, h) = (self.place(), self.size(), 0);
         let writer = self.mount();
@@ -520,6 +520,8 @@ impl Author {
             open(writer),
             Step::Write { m: writer, h, at, len },
             Step::Flush { m: writer, h },
+        ]);
+        let mut both = [
             Step::Punch {
                 m,
                 h,
@@ -527,8 +529,10 @@ impl Author {
                 len: self.size(),
             },
             self.power(),
-            self.fsync(writer, h),
-        ]);
+        ];
+        both.rotate_left(self.dice.below(2) as usize);
+        steps.extend(both);
+        steps.push(self.fsync(writer, h));
     }
 
     fn power(&mut self) -> Step {

@@ -13,19 +13,21 @@ dfs volume create $M/site --owner alice; install -d -m 700 $M/site/secret
 mkdir own; dfs mount --cluster alice/cluster.toml own
 dfs feed add files $M/site; dfs feed add piped $M/site; fails exists dfs feed add files; fails letters dfs feed add ../x
 fails 'no feed' dfs feed run absent --files out; fails 'not a program' dfs feed run piped -- absent
-fails administ dfs feed add mine own/site; fails 'may not' dfs watch own/site/secret
-watch all $M/site; watch hers own/site; hers=$!
+her='--cluster alice/cluster.toml'; fails administ dfs feed add mine own/site $her; fails 'may not' dfs watch own/site/secret $her
+watch all $M/site; watch hers own/site $her; hers=$!
 
 mkdir own/site/d; echo one > own/site/d/new; mv own/site/d/new own/site/d/f; echo x > $M/site/secret/s; touch $M/outside
 dd if=/dev/zero of=$M/site/d/f bs=1M count=20 conv=fsync status=none; mv $M/site/d $M/site/e
 is "$(dfs du $M/site -o json | jq -c '.[0] | [.bytes, .files, .directories]')" '[20971522,2,3]'
-fails 'left out: 1' dfs du own/site
+fails 'left out: 1' dfs du own/site $her
 truncate -s 5 own/site/e/f; soon grep -q '"bytes":5\b' all; rm -r own/site/e
 expected() { echo "create $1/d,create $1/d/new,write $1/d/new 4,rename $1/d/new $1/d/f,$2write $1/d/f 20971520,rename $1/d $1/e,write $1/e/f 5,remove $1/e/f,remove $1/e"; }
 soon has hers "$(expected own/site '')"
 soon has all "$(expected M/site 'create M/site/secret/s,write M/site/secret/s 2,')"
 dfs watch $M/site --after "$(head -1 all | jq .id)" --once | cmp - <(tail -n +2 all)
-dfs user disable alice; ! wait $hers; grep -q disabled hers.log
+python3 -c 'import sys; f = open(sys.argv[1], "w"); f.write("a"); f.flush(); open(sys.argv[1]).close(); f.write("b"); f.close()' $M/read
+is "$(dfs watch $M/read --after 0 --once | brief)" 'create M/read,write M/read 2'
+dfs user disable alice; wait $hers && false; grep -q disabled hers.log
 
 whole=$(expected /site 'create /site/secret/s,write /site/secret/s 2,')
 dfs feed run piped -- sh -c '[ -e ready ] && cat >> piped' 2> piped.log & soon grep -q 'sh has failed' piped.log; touch ready
@@ -58,4 +60,26 @@ fn nats_gets_every_event_while_leader_exporter_and_broker_are_killed() {
 #[ignore = "long: cargo xtask long feed"]
 fn at_length_through_nats() {
     through_nats(100_000);
+}
+
+/// Runs the manual's queries on real hourly files.
+const QUERIES: &str = r#"
+python3 -m venv python; python/bin/pip install -q duckdb
+dfs feed add all; dfs feed run all --files out &
+mkdir $M/d; for n in $(seq 300); do echo 1234 > $M/d/$n; done; echo 5 >> $M/d/1; rm -r $M/d
+soon grep -q '"remove","path":"/d"' -r out; cd out
+../python/bin/python - "$MANUAL" <<'END'
+import duckdb, re, sys
+view, bursts, written = re.findall(r"```sql\n(.*?)```", open(sys.argv[1]).read(), re.S)
+duckdb.sql(view)
+assert duckdb.sql(bursts).fetchall()[0][2] > 150
+assert sum(row[2] for row in duckdb.sql(written).fetchall()) == 1502
+END
+"#;
+
+#[test]
+#[ignore = "long: cargo xtask long feed"]
+fn at_length_the_queries_of_the_manual_work() {
+    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/FEED.md");
+    script(&DevCluster::up(), &format!("MANUAL={manual}{QUERIES}"));
 }

@@ -16,7 +16,9 @@ type FeedsRow = BTreeMap<FeedName, Feed>;
 
 fn change_row<'a>(feeds: &mut FeedsRow, change: &'a FeedChange, records: u64) -> Result<(), Refusal<'a>> {
     match change {
-        FeedChange::Add(_, Feed { next: position, .. }) | FeedChange::Advance(_, position) if *position > records => {
+        FeedChange::Add(_, Feed { next: position, .. }) | FeedChange::Advance { next: position, .. }
+            if *position > records =>
+        {
             return Err(Refusal::BeyondEnd {
                 position: *position,
                 records,
@@ -24,9 +26,18 @@ fn change_row<'a>(feeds: &mut FeedsRow, change: &'a FeedChange, records: u64) ->
         }
         FeedChange::Add(name, _) if feeds.contains_key(name) => return Err(Refusal::FeedExists(name)),
         FeedChange::Add(..) if feeds.len() >= FEEDS_MAX => return Err(Refusal::TooManyFeeds),
-        FeedChange::Add(name, feed) => drop(feeds.insert(name.clone(), *feed)),
-        FeedChange::Advance(name, next) => {
-            let feed = feeds.get_mut(name).ok_or(Refusal::NoFeed(name))?;
+        FeedChange::Add(name, feed) => drop(feeds.insert(
+            name.clone(),
+            Feed {
+                number: records,
+                ..*feed
+            },
+        )),
+        FeedChange::Advance { name, number, next } => {
+            let feed = feeds
+                .get_mut(name)
+                .filter(|feed| feed.number == *number)
+                .ok_or(Refusal::NoFeed(name))?;
             feed.next = feed.next.max(*next);
         }
         FeedChange::SetMaxLag(name, seconds) => {

@@ -15,11 +15,14 @@ use crate::state::machine::State;
 use crate::store::keys::{self, Slot};
 use crate::store::{self, Store, StoreError};
 
+/// With every byte escaped, two such paths still fit into a message of a broker.
+const PATH_MAX_BYTES: usize = 16 << 10;
+
 /// One directory on the way to the root.
 struct Level {
     /// `None` for the root.
     place: Option<(InodeId, ValidName)>,
-    /// The record that moved or removed it from there.
+    /// The record of its next departure.
     until: u64,
     may_search: bool,
     may_list: bool,
@@ -30,7 +33,7 @@ pub(super) enum Location {
     Path(Vec<u8>),
     /// Outside of what the reader watches or may see.
     Hidden,
-    /// It lay deeper than [`DEPTH_MAX`].
+    /// It lay deeper than [`DEPTH_MAX`], or its path was too long.
     Unknown,
 }
 
@@ -63,7 +66,7 @@ impl<'a, S: Store> History<'a, S> {
         let (mut at, mut names, mut is_watched, mut is_in_scope) = (directory, Vec::new(), false, false);
         for _ in 0..=DEPTH_MAX {
             let Some(level) = self.level(at, record)? else { break };
-            if !level.may_search || (at == directory && !level.may_list) {
+            if !level.may_search || (!is_watched && !level.may_list) {
                 return Ok(Location::Hidden);
             }
             is_watched |= at == watched;
@@ -74,10 +77,11 @@ impl<'a, S: Store> History<'a, S> {
                     .rev()
                     .flat_map(|name: &ValidName| [b"/", name.as_bytes()])
                     .flatten();
-                return Ok(if is_watched && is_in_scope {
-                    Location::Path(path.copied().collect())
-                } else {
-                    Location::Hidden
+                let path: Vec<u8> = path.copied().collect();
+                return Ok(match is_watched && is_in_scope {
+                    true if path.len() <= PATH_MAX_BYTES => Location::Path(path),
+                    true => Location::Unknown,
+                    false => Location::Hidden,
                 });
             };
             if is_whole || !is_watched {
@@ -97,7 +101,7 @@ impl<'a, S: Store> History<'a, S> {
     }
 }
 
-/// Permissions are the present ones, or for a removed directory those that it had.
+/// The directory must admit a user both with the mode and owner that it had, and with those it has.
 fn read_level<S: Store>(
     state: &State<S>,
     actor: Option<&Actor>,
@@ -108,39 +112,42 @@ fn read_level<S: Store>(
     let rows = &state.store;
     let present = InodeRow::get(rows, directory)?;
     let (from, to) = keys::departures_after(directory, record);
-    let (place, until, row) = match (rows.scan(&from, &to, 1)?.pop(), present) {
-        (Some((key, value)), present) => {
+    let (place, until, earlier) = match (rows.scan(&from, &to, 1)?.pop(), &present) {
+        (Some((key, value)), _) => {
             let Departure { parent, name, row } = store::decode(&key, &value)?;
             let until =
                 keys::departure_record(&key).ok_or_else(|| StoreError::Broken("a departure's key is short".into()))?;
-            (Some((parent, name)), until, present.unwrap_or(row))
+            (Some((parent, name)), until, Some(row))
         }
-        (None, Some(row)) if directory == InodeId::ROOT => (None, u64::MAX, row),
+        (None, Some(_)) if directory == InodeId::ROOT => (None, u64::MAX, None),
         (
             None,
-            Some(
-                row @ InodeRow {
-                    nlink: 1..,
-                    body: Body::Directory { parent, place, .. },
-                    ..
-                },
-            ),
+            Some(InodeRow {
+                nlink: 1..,
+                body: Body::Directory { parent, place, .. },
+                ..
+            }),
         ) => {
-            let Some(entry) = store::get::<DentryRow, _>(rows, &keys::dentry(parent, Slot(place)))? else {
+            let Some(entry) = store::get::<DentryRow, _>(rows, &keys::dentry(*parent, Slot(*place)))? else {
                 return Ok(None);
             };
-            (Some((parent, entry.name)), u64::MAX, row)
+            (Some((*parent, entry.name)), u64::MAX, None)
         }
         (None, _) => return Ok(None),
     };
-    let checker = actor.map(|actor| Checker::new(rows, state.hasher.as_ref(), SessionId::SYSTEM, actor));
-    let rights = checker
-        .map(|checker| checker.directory_rights(directory, &row))
-        .transpose()?;
-    Ok(Some(Level {
+    let mut level = Level {
         place,
         until,
-        may_search: rights.is_none_or(|may| may.execute),
-        may_list: rights.is_none_or(|may| may.read),
-    }))
+        may_search: true,
+        may_list: true,
+    };
+    if let Some(actor) = actor {
+        let checker = Checker::new(rows, state.hasher.as_ref(), SessionId::SYSTEM, actor);
+        for row in earlier.iter().chain(&present) {
+            let may = checker.directory_rights(directory, row)?;
+            level.may_search &= may.execute;
+            level.may_list &= may.read;
+        }
+    }
+    Ok(Some(level))
 }

@@ -1,8 +1,8 @@
 //! The feed of changes. An event is a record of the audit trail with its paths resolved, and its id
-//! is the record's number. So events are ordered and replicated, and a reader costs writers nothing.
+//! is the record's number. So events are ordered and replicated, and readers delay no writer.
 //!
 //! A record names a place by the inode of its directory. To find the path that the directory had at
-//! that time, each move or removal of a directory leaves a [`Departure`].
+//! that time and who could see it, each move, removal or change of its mode leaves a [`Departure`].
 //!
 //! Invariant: a departure exists for as long as any record before it does.
 
@@ -29,7 +29,7 @@ pub(super) struct EventSettings {
     records_writes: bool,
 }
 
-/// Where a directory was until a record moved or removed it, and its row at that time.
+/// Where a directory was until a record changed it, and its row at that time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Departure {
     parent: InodeId,

@@ -10,7 +10,7 @@ use dfs_common::{ErrorCode, InodeId, SessionId, ValidName};
 use super::history::{History, Location};
 use super::{BYTES, EXCHANGES, Refusal};
 use crate::access::Checker;
-use crate::audit::{WITHOUT_HOSTS, WITHOUT_WRITES};
+use crate::audit::WITHOUT_WRITES;
 use crate::obstacle::{OpError, OpResult, answer_or_obstacle};
 use crate::rows::InodeRow;
 use crate::state::conflicts::{ANSWER_MAX_BYTES, SEARCHED_ENTRIES_MAX};
@@ -66,7 +66,7 @@ impl<S: Store> State<S> {
         Ok(oldest.map_or(0, |segment| segment.start.records()).max(since))
     }
 
-    /// Checks the reader. Also returns whether the directory still exists, and the end of the trail.
+    /// Checks the reader. Also returns whether the directory exists, and the end of the trail.
     fn admit(&self, reader: Reader, directory: InodeId) -> OpResult<(Option<Actor>, bool, u64)> {
         if !self.audit_settings()?.hosts {
             return Err(refusal(Refusal::WithoutHosts));
@@ -130,6 +130,9 @@ impl<S: Store> State<S> {
         if self.oldest_event()? > position {
             (page.events, page.next) = (Vec::new(), position);
         }
+        if !exists && page.events.is_empty() && page.next == records {
+            return Err(refusal(Refusal::Removed));
+        }
         page.has_more = page.next < records || !exists;
         Ok(page)
     }
@@ -188,11 +191,7 @@ impl<S: Store> Describer<'_, S> {
         if record.denied.is_some() {
             return Ok(None);
         }
-        if record.action == "set-audit"
-            && [WITHOUT_HOSTS, WITHOUT_WRITES]
-                .iter()
-                .any(|end| record.detail.ends_with(end))
-        {
+        if record.action == "set-audit" && record.detail == WITHOUT_WRITES {
             return Ok(Some(gap(id, record.time, EventKind::Gap { records: None })));
         }
         let Some(inode) = record.inode else { return Ok(None) };

@@ -8,8 +8,9 @@ use super::{BYTES, Departure, EXCHANGES, EventSettings};
 use crate::audit::describe_change;
 use crate::command::Outcome;
 use crate::home::Home;
-use crate::rows::{DentryRow, InodeRow};
+use crate::rows::{Body, DentryRow, InodeRow};
 use crate::state::applier::Applier;
+use crate::store::keys::Slot;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::probe;
 
@@ -23,6 +24,18 @@ impl<S: Store> Applier<'_, S> {
             self.rows.put(keys::EVENTS.to_vec(), store::encode(&settings)?);
         }
         Ok(Outcome::Administered(Ok(())))
+    }
+
+    /// Unrecorded changes left no departures, so the paths of earlier records cannot be trusted.
+    pub(in crate::state) fn restart_events(&mut self) -> Result<(), StoreError> {
+        if let Some(settings) = super::settings(&self.rows)? {
+            let since = self.audit.records();
+            self.rows.put(
+                keys::EVENTS.to_vec(),
+                store::encode(&EventSettings { since, ..settings })?,
+            );
+        }
+        Ok(())
     }
 
     /// `record` says when and by whom. The rows of the change must not have been kept yet.
@@ -64,6 +77,11 @@ impl<S: Store> Applier<'_, S> {
             ) => {
                 let replaced = replaced.map(|(inode, _)| inode);
                 self.describe_rename(&mut record, [(*parent, name), (*new_parent, new_name)], *mode, replaced)?;
+            }
+            (Some(_), NamespaceOp::SetAttributes { inode, .. }, Ok(NamespaceChange::Entry { attributes, .. }))
+                if attributes.kind == FileKind::Directory =>
+            {
+                self.keep_mode(*inode)?;
             }
             _ => {}
         }
@@ -125,7 +143,19 @@ impl<S: Store> Applier<'_, S> {
         Ok(())
     }
 
-    /// The next record moves or removes this directory.
+    /// The next record changes the mode or owner of this directory. That must not show others what
+    /// happened there before.
+    fn keep_mode(&mut self, directory: InodeId) -> Result<(), StoreError> {
+        if let Some(Body::Directory { parent, place, .. }) = InodeRow::get(&self.rows, directory)?.map(|row| row.body)
+            && let Some(entry) = store::get::<DentryRow, _>(&self.rows, &keys::dentry(parent, Slot(place)))?
+            && entry.inode == directory
+        {
+            self.depart(directory, (parent, &entry.name))?;
+        }
+        Ok(())
+    }
+
+    /// Saves the directory as it was before the next record.
     fn depart(&mut self, directory: InodeId, (parent, name): Place<'_>) -> Result<(), StoreError> {
         let key = keys::inode(directory);
         let Some(row) = self.rows.before(&key)? else {

@@ -178,6 +178,22 @@ fn a_move_across_the_border_is_a_creation_or_a_removal() {
         read(&bench, HOST, watched, EventStart::Oldest),
         Err(ErrorCode::NotFound)
     );
+    let (start, paths) = (EventStart::At(bench.state.audit_records()), PathOrigin::Watched);
+    bench.create(TOP, "elsewhere").unwrap();
+    assert!(
+        bench
+            .state
+            .events(
+                HOST,
+                EventQuery {
+                    directory: watched,
+                    start,
+                    paths
+                }
+            )
+            .is_err(),
+        "also on a busy cluster"
+    );
 }
 
 #[test]
@@ -213,15 +229,21 @@ fn a_user_sees_only_names_in_directories_that_they_may_list() {
             .unwrap()
             .iter()
             .map(text)
-            .take(3)
+            .take(2)
             .collect()
     };
-    let expected = [
-        "create /open/below/",
-        "create /open/below/file",
-        "create /passage/below/file",
-    ];
-    assert_eq!(read(&bench, alice, TOP, start).unwrap().len(), 3);
+    let expected = ["create /open/below/", "create /open/below/file"];
+    assert_eq!(read(&bench, alice, TOP, start).unwrap().len(), 2);
+    // She knows this name, and may pass through to it.
+    let known = bench.lookup(directories[2].1, "below").unwrap().inode;
+    assert_eq!(texts(&bench, alice, known), ["create /file"]);
+    chmod(&mut bench, directories[1].1, 0o755);
+    assert_eq!(
+        read(&bench, alice, TOP, start).unwrap().len(),
+        2,
+        "the past stays private"
+    );
+    chmod(&mut bench, directories[1].1, 0o700);
     assert_eq!(seen(&bench), expected);
     assert_eq!(
         read(&bench, alice, directories[1].1, start),
@@ -236,7 +258,12 @@ fn a_user_sees_only_names_in_directories_that_they_may_list() {
     }
     assert_eq!(seen(&bench), expected);
     let all = texts(&bench, alice, TOP).join("\n");
-    assert!(!all.contains("closed/b") && !all.contains("listed/b"), "{all}");
+    assert!(
+        ["closed/b", "listed/b", "passage/b"]
+            .iter()
+            .all(|hidden| !all.contains(hidden)),
+        "{all}"
+    );
     let user = User {
         disabled: true,
         ..user("alice", &["analyst"])
@@ -278,6 +305,7 @@ fn what_the_trail_has_dropped_is_a_gap_and_leaves_no_rows() {
         FeedChange::Add(
             feed.clone(),
             Feed {
+                number: 0,
                 directory: TOP,
                 next,
                 max_lag_seconds: u32::MAX,
@@ -309,12 +337,22 @@ fn what_the_trail_has_dropped_is_a_gap_and_leaves_no_rows() {
     let status = |bench: &Bench| bench.state.feeds(bench.now()).unwrap().feeds[&feed];
     assert!(status(&bench).is_behind());
     let end = bench.state.audit_records();
+    let advance = |number, next| FeedChange::Advance {
+        name: feed.clone(),
+        number,
+        next,
+    };
     assert_eq!(
-        change_feed(&mut bench, FeedChange::Advance(feed.clone(), end + 1)),
+        change_feed(&mut bench, advance(next + 1, end)),
+        Err(ErrorCode::NotFound),
+        "of another feed with its name"
+    );
+    assert_eq!(
+        change_feed(&mut bench, advance(next, end + 1)),
         Err(ErrorCode::InvalidArgument)
     );
     for position in [end, next] {
-        change_feed(&mut bench, FeedChange::Advance(feed.clone(), position)).unwrap();
+        change_feed(&mut bench, advance(next, position)).unwrap();
         assert_eq!((status(&bench).feed.next, status(&bench).is_behind()), (end, false));
     }
 }
@@ -325,6 +363,8 @@ fn a_time_without_records_is_a_gap() {
     let file = bench.create(TOP, "file").unwrap().inode;
     change_feed(&mut bench, FeedChange::RecordWrites(false)).unwrap();
     close(&mut bench, file);
+    assert_eq!(texts(&bench, HOST, TOP), ["create /file", "gap"]);
+    let start = EventStart::At(bench.state.audit_records());
     bench.submit(CommandKind::SetAudit(AuditSettings {
         hosts: false,
         ..AuditSettings::default()
@@ -334,5 +374,13 @@ fn a_time_without_records_is_a_gap() {
         Err(ErrorCode::InvalidArgument)
     );
     bench.submit(CommandKind::SetAudit(AuditSettings::default()));
-    assert_eq!(texts(&bench, HOST, TOP), ["create /file", "gap", "gap"]);
+    assert_eq!(
+        read(&bench, HOST, TOP, start)
+            .unwrap()
+            .iter()
+            .map(text)
+            .collect::<Vec<_>>(),
+        ["gap"]
+    );
+    assert_eq!(texts(&bench, HOST, TOP), [""; 0], "earlier paths may be wrong by now");
 }
