@@ -15,7 +15,7 @@ pub(crate) struct WatchArgs {
     /// Begin after the event with this id [default: now]
     #[arg(long, value_name = "ID")]
     pub(crate) after: Option<u64>,
-    /// Exit when all events so far are printed
+    /// With --after: exit when all events so far are printed
     #[arg(long, requires = "after")]
     pub(crate) once: bool,
     #[command(flatten)]

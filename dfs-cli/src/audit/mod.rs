@@ -21,7 +21,7 @@ pub(crate) use self::show::{Segments, View, segments, views};
 pub(crate) use self::signed::{checkpoint, signers};
 use crate::args::{AuditVerb, ShowArgs};
 use crate::config;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::output;
 use crate::system::runtime::block_on;
 
@@ -95,6 +95,11 @@ async fn settings(
 ) -> Outcome {
     let client = config::find(&show.cluster)?.connect_admin().await?;
     let mut settings = client.audit_settings().await?;
+    if hosts == Some(false) && settings.hosts && !client.feeds().await?.feeds.is_empty() {
+        return Err(Failure::new(
+            "feeds need the changes by hosts, and would lose their events; remove them first (dfs feed list)",
+        ));
+    }
     if keep_bytes.is_some() || hosts.is_some() {
         settings = AuditSettings {
             keep_bytes: keep_bytes.unwrap_or(settings.keep_bytes),

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncWriteExt;
 
 use super::line::{Line, joined};
@@ -18,6 +19,17 @@ pub(super) struct Command {
     program: PathBuf,
     arguments: Vec<OsString>,
     timeout: Duration,
+}
+
+/// Kills a command that is given up, with its children. They could deliver beside its successor.
+struct Running(Option<Pid>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(group) = self.0 {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
 }
 
 fn is_executable(path: &Path) -> bool {
@@ -52,9 +64,10 @@ impl Command {
         let mut child = tokio::process::Command::new(&self.program)
             .args(&self.arguments)
             .stdin(Stdio::piped())
-            .kill_on_drop(true)
+            .process_group(0)
             .spawn()
             .with_context(|| format!("{name} cannot be started"))?;
+        let mut running = Running(child.id().and_then(|pid| Pid::from_raw(pid.cast_signed())));
         let mut input = child.stdin.take().context("it has no input")?;
         let ran = async {
             let written = input.write_all(joined(lines).as_bytes()).await;
@@ -64,6 +77,7 @@ impl Command {
         let ran = tokio::time::timeout(self.timeout, ran).await.ok();
         let (written, status) =
             ran.with_context(|| format!("{name} was killed after {:?} (--timeout)", self.timeout))?;
+        running.0 = None;
         let status = status?;
         ensure!(status.success(), "{name} has failed ({status})");
         written.with_context(|| format!("{name} has not read all events"))

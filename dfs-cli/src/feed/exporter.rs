@@ -73,7 +73,7 @@ pub(super) async fn run(arguments: &FeedRunArgs) -> Outcome {
         start: EventStart::At(feed.next),
         paths: PathOrigin::Root,
     };
-    let source = Source::new(client, loaded, None, query);
+    let source = Source::new(format!("feed {name}"), (client, loaded, None), query);
     let mut exporter = Exporter {
         name,
         number: feed.number,

@@ -5,7 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -94,6 +94,7 @@ fn mend(file: &File) -> anyhow::Result<Option<u64>> {
 impl HourlyFiles {
     pub(super) fn open(directory: &Path, origin: &str) -> anyhow::Result<Self> {
         let named = || directory.display().to_string();
+        ensure!(!directory.is_file(), "{} is not a directory", named());
         fs::create_dir_all(directory).with_context(named)?;
         let mut lock = open(directory, OWNER).with_context(named)?;
         ensure!(lock.try_lock().is_ok(), "another dfs feed run writes to {}", named());
@@ -171,6 +172,8 @@ impl HourlyFiles {
             (now, left) = left.split_at(left.iter().take_while(|line| hour_of(line) <= hour).count());
             file.write_all(joined(now).as_bytes())?;
             file.sync_data()?;
+            let named = fs::metadata(self.directory.join(format!("{hour}{SUFFIX}")));
+            ensure!(named?.ino() == file.metadata()?.ino(), "its newest file was replaced");
             end = End {
                 file: Some(file),
                 hour,
@@ -216,6 +219,20 @@ mod tests {
                 [first.clone(), second.clone()]
             );
         }
+    }
+
+    #[test]
+    fn a_removed_file_confirms_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut files, path) = (
+            HourlyFiles::open(directory.path(), "a").unwrap(),
+            directory.path().join("1970-01-01T00.jsonl"),
+        );
+        files.append(&[line(1, 0)]).unwrap();
+        fs::remove_file(&path).unwrap();
+        files.append(&[line(2, 0)]).unwrap_err();
+        files.append(&[line(2, 0)]).unwrap();
+        assert_eq!(fs::read_to_string(path).unwrap(), joined(&[line(2, 0)]));
     }
 
     #[test]

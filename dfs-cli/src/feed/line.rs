@@ -69,6 +69,7 @@ impl Line {
             EventKind::Write { length_bytes } => (fields.event, fields.bytes) = ("write", Some(length_bytes)),
             EventKind::Rename { .. } => fields.event = "rename",
             EventKind::Exchange { .. } => fields.event = "exchange",
+            EventKind::Moved => fields.event = "moved",
             EventKind::Remove => fields.event = "remove",
             EventKind::Gap { records } => (fields.event, fields.missed_records) = ("gap", records),
         }

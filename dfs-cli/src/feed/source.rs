@@ -49,6 +49,8 @@ pub(super) fn is_transient(error: &Error) -> bool {
 
 #[derive(Debug)]
 pub(super) struct Source {
+    /// What errors call it.
+    name: String,
     pub(super) client: AdminClient,
     loaded: Loaded,
     token: Option<String>,
@@ -57,8 +59,13 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) const fn new(client: AdminClient, loaded: Loaded, token: Option<String>, query: EventQuery) -> Self {
+    pub(super) fn new(
+        name: String,
+        (client, loaded, token): (AdminClient, Loaded, Option<String>),
+        query: EventQuery,
+    ) -> Self {
         Self {
+            name,
             client,
             loaded,
             token,
@@ -99,7 +106,11 @@ impl Source {
     }
 
     async fn read(&mut self, wait: Duration) -> dfs_common::Result<EventPage> {
-        let page = self.client.file_events(self.query, wait).await?;
+        let page = self
+            .client
+            .file_events(self.query, wait)
+            .await
+            .map_err(|error| error.context(&self.name))?;
         (self.query.start, self.is_at_end) = (EventStart::At(page.next), !page.has_more);
         Ok(page)
     }

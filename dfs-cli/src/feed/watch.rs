@@ -4,12 +4,12 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::ffi::OsStrExt;
 
 use dfs_common::InodeId;
-use dfs_common::wire::feed::{EventQuery, EventStart, FileEvent, PathOrigin};
+use dfs_common::wire::feed::{EventKind, EventQuery, EventStart, FileEvent, PathOrigin};
 
 use super::line::{Line, joined};
 use super::source::Source;
 use crate::args::WatchArgs;
-use crate::failure::{Code, Outcome};
+use crate::failure::{Code, Failure, Outcome};
 use crate::namespace::place::{Place, Use};
 use crate::output;
 use crate::system::runtime::block_on;
@@ -46,7 +46,11 @@ async fn print_events(arguments: &WatchArgs) -> Outcome {
             .map_or(EventStart::Now, |id| EventStart::At(id.saturating_add(1))),
         paths: PathOrigin::Watched,
     };
-    let mut source = Source::new(cluster.client, cluster.loaded, cluster.token, query);
+    let mut source = Source::new(
+        place.path.display().to_string(),
+        (cluster.client, cluster.loaded, cluster.token),
+        query,
+    );
     let mut page = source.first().await?;
     if arguments.after.is_none() {
         let (named, last) = (arguments.path.display(), page.next.saturating_sub(1));
@@ -54,16 +58,27 @@ async fn print_events(arguments: &WatchArgs) -> Outcome {
     }
     let prefix = place.path.as_os_str().as_bytes();
     loop {
-        let events = page
+        let is_move = |event: &FileEvent| event.kind == EventKind::Moved;
+        // An earlier move may be the one that brought the directory here.
+        let moved_away = page
             .events
             .iter()
-            .filter(|event| concerns(event, (only.as_deref(), inode)));
+            .position(is_move)
+            .filter(|_| place.inode().ok() != Some(query.directory));
+        let events = page.events[..moved_away.unwrap_or(page.events.len())].iter();
+        let events = events.filter(|event| !is_move(event) && concerns(event, (only.as_deref(), inode)));
         let lines = events
             .map(|event| Line::of(event, prefix))
             .collect::<Outcome<Vec<_>>>()?;
         match std::io::stdout().write_all(joined(&lines).as_bytes()) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
             written => written?,
+        }
+        if moved_away.is_some() {
+            return Err(Failure::new(format!(
+                "{}: the directory was moved",
+                place.path.display()
+            )));
         }
         if arguments.once && !page.has_more {
             break;

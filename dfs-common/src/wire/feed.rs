@@ -181,6 +181,8 @@ pub enum EventKind {
     },
     /// Also a move to a place that the reader does not watch or may not see.
     Remove,
+    /// The watched directory, or one above it, has moved. Only with [`PathOrigin::Watched`].
+    Moved,
     /// Events are missing. `None`: they were not recorded, so their number is unknown.
     Gap {
         records: Option<u64>,

@@ -36,6 +36,8 @@ dfs feed run files --files out & soon grep -q '"remove","path":"/site/e"' -r out
 mkdir $M/site/later; dfs feed run files --files out & soon grep -q later -r out; kill $!; wait $!
 cat out/*.jsonl > hourly; has hourly "$whole,create /site/later"
 is "$(dfs feed list -o json | jq '.[0].unread_records')" 0
+fails 'feeds need' dfs audit settings --hosts false
+watch moving $M/site/later; mv $M/site/later $M/site/rotated; wait $! && false; grep -q 'was moved' moving.log
 "#;
 
 #[test]

@@ -92,6 +92,20 @@ impl<'a, S: Store> History<'a, S> {
         Ok(Location::Unknown)
     }
 
+    /// Whether the reader's paths begin at or below this directory.
+    pub(super) fn is_origin(&mut self, directory: InodeId, record: u64) -> OpResult<bool> {
+        let mut at = Some(self.query.directory).filter(|_| self.query.paths == PathOrigin::Watched);
+        for _ in 0..DEPTH_MAX {
+            let Some(below) = at.filter(|&at| at != directory) else {
+                break;
+            };
+            at = self
+                .level(below, record)?
+                .and_then(|level| Some(level.place.as_ref()?.0));
+        }
+        Ok(at == Some(directory))
+    }
+
     fn level(&mut self, directory: InodeId, record: u64) -> OpResult<Option<&Level>> {
         Ok(match self.levels.entry(directory) {
             Entry::Occupied(known) if record < known.get().until => Some(known.into_mut()),

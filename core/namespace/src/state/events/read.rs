@@ -111,7 +111,7 @@ impl<S: Store> State<S> {
                 records: Some(oldest - position),
             };
             page.events
-                .push(gap(oldest - 1, self.record_time(oldest)?.unwrap_or_default(), kind));
+                .push(notice(oldest - 1, self.record_time(oldest)?.unwrap_or_default(), kind));
             return Ok(EventPage {
                 next: oldest,
                 has_more: true,
@@ -150,7 +150,8 @@ impl<S: Store> State<S> {
     }
 }
 
-const fn gap(id: u64, time: dfs_common::Timestamp, kind: EventKind) -> FileEvent {
+/// An event that is about no file.
+const fn notice(id: u64, time: dfs_common::Timestamp, kind: EventKind) -> FileEvent {
     FileEvent {
         id,
         time,
@@ -192,7 +193,7 @@ impl<S: Store> Describer<'_, S> {
             return Ok(None);
         }
         if record.action == "set-audit" && record.detail == WITHOUT_WRITES {
-            return Ok(Some(gap(id, record.time, EventKind::Gap { records: None })));
+            return Ok(Some(notice(id, record.time, EventKind::Gap { records: None })));
         }
         let Some(inode) = record.inode else { return Ok(None) };
         let (kind, location) = match (record.action.as_ref(), &record.at, &record.to) {
@@ -231,6 +232,11 @@ impl<S: Store> Describer<'_, S> {
             .strip_prefix(EXCHANGES)
             .and_then(|number| number.parse().ok())
             .map(InodeId);
+        for moved in exchanged.into_iter().chain([inode]) {
+            if self.history.is_origin(moved, id)? {
+                return Ok(Some(notice(id, record.time, EventKind::Moved)));
+            }
+        }
         let (what, location) = match (self.locate(id, from)?, self.locate(id, to)?, exchanged) {
             (Location::Path(from), to @ Location::Path(_), None) => ((EventKind::Rename { from }, inode), to),
             (Location::Path(from), to @ Location::Path(_), Some(_)) => ((EventKind::Exchange { from }, inode), to),

@@ -173,7 +173,15 @@ fn a_move_across_the_border_is_a_creation_or_a_removal() {
         texts(&bench, HOST, watched),
         ["create /in/", "create /in/meanwhile", "remove /in/"]
     );
-    bench.rmdir(TOP, "watched").unwrap();
+    assert!(rename(
+        &mut bench,
+        (TOP, "watched"),
+        (moved, "watched"),
+        RenameMode::Replace
+    ));
+    assert!(rename(&mut bench, (TOP, "out"), (TOP, "above"), RenameMode::Replace));
+    assert_eq!(texts(&bench, HOST, watched)[3..], ["moved"; 2]);
+    bench.rmdir(moved, "watched").unwrap();
     assert_eq!(
         read(&bench, HOST, watched, EventStart::Oldest),
         Err(ErrorCode::NotFound)
