@@ -152,6 +152,14 @@ impl Shared {
         }
     }
 
+    /// Makes rows and records describe events from here on. It must precede the first session.
+    pub(super) async fn begin_events(&self, time: Duration) -> Result<()> {
+        if !self.state.has_events()? {
+            self.administer(CommandKind::BeginEvents, time).await?;
+        }
+        Ok(())
+    }
+
     /// Sends a request to the owner of the leader's soft state. Returns `NotLeader` if this server
     /// does not lead.
     pub(super) async fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> Ask) -> Result<T> {

@@ -6,7 +6,6 @@ use dfs_common::wire::feed::{EventQuery, EventStart};
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::usage::{UNREAD_MAX, Unread};
 use dfs_common::{NodeName, Result, Role, UserId};
-use dfs_namespace::command::CommandKind;
 use dfs_namespace::state::Reader;
 use tokio::time::Instant;
 
@@ -20,15 +19,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Longest wait for a new record. Readers ask again.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// Makes rows and records from here on describe events. Every mount opens a session first, so that
-/// is where it is called.
-pub(crate) async fn begin(shared: &Shared, time: Duration) -> Result<()> {
-    if !shared.state.has_events()? {
-        shared.administer(CommandKind::BeginEvents, time).await?;
-    }
-    Ok(())
-}
 
 async fn reader(shared: &Shared, peer: NodeName, token: Option<&str>) -> Result<Reader> {
     let token = match token {
@@ -48,7 +38,7 @@ pub(crate) async fn read(
     query: EventQuery,
     (wait, time): (Duration, Duration),
 ) -> Result<MetaResponse> {
-    begin(shared, time).await?;
+    shared.begin_events(time).await?;
     let until = Instant::now() + wait.min(WAIT_MAX);
     while query.start == EventStart::At(shared.state.audit_records()) && Instant::now() < until && shared.leads() {
         tokio::time::sleep(LOOK_EVERY).await;

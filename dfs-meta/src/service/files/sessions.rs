@@ -42,7 +42,7 @@ pub(crate) async fn open(
         shared.ask(|reply| Ask::MayOpen(peer, reply)).await??;
     }
     info!(%peer, label, "a session opens");
-    super::events::begin(shared, time).await?;
+    shared.begin_events(time).await?;
     let root = token.as_ref().map_or(InodeId::ROOT, |(_, token)| token.inode);
     // With a token, a mapped host acts as the one user who gave it.
     let host = match UserId::of(peer).filter(|_| token.is_none()) {
