@@ -101,7 +101,15 @@ impl Mount {
             if planted::is(Bug::StaleCutIgnored) && sent.as_ref().is_err_and(|error| error.code == ErrorCode::StaleCut)
             {
                 self.refresh(file, deadline).await?;
-                (sent, cut) = (Ok(Placed::default()), file.inner.lock().cut());
+                // With an old epoch, the next sync would notice the loss.
+                let epoch = dfs_common::Epoch(u64::MAX);
+                (sent, cut) = (
+                    Ok(Placed {
+                        epoch,
+                        ..Placed::default()
+                    }),
+                    file.inner.lock().cut(),
+                );
             }
             match sent {
                 Ok(written) => {

@@ -476,11 +476,12 @@ impl Author {
         steps.push(grow);
     }
 
-    /// A mount that is cut off from the group overwrites a file that another has truncated.
+    /// A mount that is cut off overwrites a file that another has truncated.
     fn unheard_truncation(&mut self, (m, other): (u8, u8), steps: &mut Vec<Step>) {
         let (at, len) = (self.place(), self.size());
         let (f, h, how) = (0, 0, How::Write);
-        let ms = self.dice.between(4_000, 8_000) as u32;
+        let ms = self.dice.between(6_000, 9_000) as u32;
+        let cable = *self.dice.pick(&[Cable::Group, Cable::Nodes]);
         steps.extend([
             Step::Open { m, f, how },
             Step::Open { m: other, f, how },
@@ -491,19 +492,19 @@ impl Author {
                 len: 70_000 + len,
             },
             self.fsync(m, h),
-            Step::Cut {
-                m,
-                cable: Cable::Group,
-                ms,
-            },
-            Step::SetLength {
-                m: other,
-                h,
-                len: at + 70_000,
-            },
-            Step::Write { m, h, at, len },
-            self.fsync(m, h),
         ]);
+        let overwrite = Step::Write { m, h, at, len };
+        let cut_off = Step::Cut { m, cable, ms };
+        let truncation = Step::SetLength {
+            m: other,
+            h,
+            len: at + 70_000,
+        };
+        steps.extend(match cable {
+            Cable::Group => [cut_off, truncation, overwrite],
+            _ => [overwrite, cut_off, truncation],
+        });
+        steps.extend([Step::Wait { ms }, self.fsync(m, h)]);
     }
 
     /// A hole is punched into unsynced writes, before or after the nodes lose power.
