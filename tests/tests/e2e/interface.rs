@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 54] = [
+const HEALTHY: [(&str, &str); 56] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -27,6 +27,8 @@ const HEALTHY: [(&str, &str); 54] = [
     ("chain watch", "--once"),
     ("compliance report", "--since 1h"),
     ("dev ps", "--data data"),
+    ("du", "mnt/project"),
+    ("feed list", ""),
     ("group list", ""),
     ("group show", "research"),
     ("health explain", "NODE_DOWN"),
@@ -169,6 +171,7 @@ fn json_has_the_fields_of_every_release() {
     ok(concat!(env!("CARGO_MANIFEST_DIR"), "/releases/fill.sh"));
     let locked = File::open(cluster.mount.join("files/text")).unwrap();
     locked.lock().unwrap();
+    ok("dfs feed add all --max-lag 1h");
     HEALTHY.into_iter().for_each(check);
     check_json("token inspect", || ok("dfs token inspect kept/valid.token"));
     check_json("token keys", || ok("dfs token keys"));

@@ -71,6 +71,7 @@ mod panics;
 mod paused;
 mod peers;
 mod planner;
+mod ports;
 mod power_overwrites;
 mod programs;
 mod registers;

@@ -2,25 +2,15 @@
 //! machine. Storage nodes and mounts keep running, and find it.
 
 use std::fs::{self, File};
-use std::net::{TcpListener, UdpSocket};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
+use crate::ports::free_port;
 use dfs_tests::process::dfs_binary;
 use dfs_tests::{DevCluster, dfs, run_in, shell};
 
 const WAIT: Duration = Duration::from_secs(30);
 const MOVED: &str = "meta-2";
-
-/// A port that is free for both UDP and TCP.
-fn free_port() -> u16 {
-    (0..100)
-        .find_map(|_| {
-            let port = UdpSocket::bind("127.0.0.1:0").ok()?.local_addr().ok()?.port();
-            TcpListener::bind(("127.0.0.1", port)).ok().map(|_| port)
-        })
-        .expect("a free port")
-}
 
 fn address(cluster: &DevCluster, server: &str) -> String {
     let config = fs::read_to_string(cluster.data.join("nodes").join(server).join("node.toml")).unwrap();

@@ -77,10 +77,7 @@ fn a_cluster_without_key_servers_gets_them_and_its_shared_key_becomes_useless() 
         "mkdir {to}; cp -a {data}/cluster.toml {data}/credentials {to}"
     ));
 
-    let sockets = [(); 3].map(|()| std::net::UdpSocket::bind("127.0.0.1:0").unwrap());
-    let servers = (1..)
-        .zip(sockets)
-        .map(|(id, socket)| format!("{id}={}", socket.local_addr().unwrap()));
+    let servers = (1..=3).map(|id| format!("{id}=127.0.0.1:{}", crate::ports::free_port()));
     let setup = ["keys", "setup", data].map(str::to_owned);
     let _ = dfs(setup.into_iter().chain(servers)).expect_ok("keys setup");
     let _ = cluster.start_all().expect_ok("dev up");
