@@ -284,9 +284,10 @@ impl ChunkStore {
                 Err(StoreError::NoSpace { .. }) => {}
                 done => return done,
             }
-            // A step that finds nothing to do proves nothing: another writer may have made room, and
-            // a third may take it again.
-            self.log.maintain(&|_| Some(Duration::ZERO))?;
+            let step = self.log.maintain(&|_| Some(Duration::ZERO))?;
+            if !(step.more || step.checkpointed || step.reclaimed_bytes > 0) {
+                break;
+            }
         }
         append()
     }

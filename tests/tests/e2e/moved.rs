@@ -96,7 +96,7 @@ fn a_metadata_server_is_moved_by_a_verb() {
     let wrong = [
         (
             ["meta", "move", "meta-9", "127.0.0.1:1"],
-            "none of the metadata servers",
+            "none of the metadata or key servers",
         ),
         (
             ["meta", "move", "storage-1", "127.0.0.1:1"],
