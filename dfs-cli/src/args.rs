@@ -2,6 +2,7 @@
 
 mod access;
 mod audit;
+mod backup;
 mod compliance;
 mod conflicts;
 mod dev;
@@ -18,6 +19,7 @@ mod scrub;
 mod servers;
 mod show;
 mod sla;
+mod snapshot;
 mod traces;
 mod volumes;
 
@@ -29,6 +31,7 @@ use dfs_common::{ConflictPolicy, Level, Profile, TrashTime};
 
 pub(crate) use access::{AclVerb, TokenVerb};
 pub(crate) use audit::{AuditVerb, WitnessTo};
+pub(crate) use backup::{BackupCreateArgs, BackupRestoreArgs, BackupVerb, ChoiceArgs, DrillArgs, RepositoryArgs};
 pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use dev::{DataArgs, DevVerb};
@@ -48,6 +51,7 @@ pub(crate) use scrub::{ScrubArgs, ScrubVerb};
 pub(crate) use servers::{MetaArgs, NodeVerb, ServeArgs, ServerVerb};
 pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs, seconds};
 pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
+pub(crate) use snapshot::{InventoryArgs, NamedArgs, PatienceArgs, SnapshotVerb};
 pub(crate) use traces::{
     ConsoleArgs, Dimension, Level as LogLevel, LogsArgs, Order, TopArgs, TraceArgs, TraceVerb, WhyArgs,
 };
@@ -180,6 +184,14 @@ pub(crate) enum Verb {
     /// Feeds of changes: deliver them to NATS, files or a command, from a stored position
     #[command(subcommand)]
     Feed(FeedVerb),
+    /// Snapshots of volumes: make, list, compare, restore and remove them
+    #[command(subcommand)]
+    Snapshot(SnapshotVerb),
+    /// Backups to a directory or to S3, restores, and standby clusters
+    #[command(subcommand)]
+    Backup(BackupVerb),
+    /// Print the files of a snapshot as JSON lines, with owners, sizes and times
+    Inventory(InventoryArgs),
     /// Show where the chunks of a file are stored
     Where(WhereArgs),
     /// Read and decrypt every block of a file on every replica

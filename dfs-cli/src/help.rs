@@ -60,6 +60,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "shred",
         ],
     ),
+    ("Snapshots and backups", &["snapshot", "backup", "inventory"]),
     (
         "Users and access",
         &[

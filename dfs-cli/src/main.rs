@@ -8,6 +8,7 @@
 mod addresses;
 mod args;
 mod audit;
+mod backup;
 mod bench;
 mod bundle;
 mod cluster;
@@ -40,6 +41,7 @@ mod profile;
 mod program;
 mod server;
 mod sla;
+mod snapshot;
 mod system;
 
 use dfs_allocator as _;
@@ -109,6 +111,9 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Du(arguments) => du::run(arguments),
         Verb::Watch(arguments) => feed::watch(arguments),
         Verb::Feed(verb) => feed::run(verb),
+        Verb::Snapshot(verb) => snapshot::run(verb),
+        Verb::Backup(verb) => backup::run(verb),
+        Verb::Inventory(arguments) => snapshot::inventory(arguments),
         Verb::Where(arguments) => chunks::show(arguments),
         Verb::Verify(arguments) => verify::run(arguments),
         Verb::Policy(verb) => policy::run(verb),

@@ -23,6 +23,14 @@ impl Moment {
         }
     }
 
+    /// Where a moment of the future is meant, a time counts from now on.
+    pub(crate) const fn after(self, now: Timestamp) -> Timestamp {
+        match self {
+            Self::Ago(seconds) => Timestamp::from_nanos(now.nanos.saturating_add(seconds as i64 * 1_000_000_000)),
+            Self::At(time) => time,
+        }
+    }
+
     pub(crate) fn seconds_ago(self) -> u32 {
         let now = now();
         let seconds = now.to_parts().0.saturating_sub(self.before(now).to_parts().0);

@@ -10,6 +10,7 @@ mod observe;
 mod reason;
 mod replicas;
 mod retirement;
+mod snapshots;
 mod tokens;
 mod trash;
 mod users;

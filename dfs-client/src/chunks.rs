@@ -21,7 +21,7 @@ use dfs_common::wire::storage::{
 };
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Level,
-    RequestId, Result, SequenceNumber, SessionId, StorageId,
+    RequestId, Result, SequenceNumber, SessionId, StorageId, VolumeId,
 };
 use dfs_file::seen::Seen;
 use parking_lot::Mutex;
@@ -105,7 +105,7 @@ impl Chunks {
         &self,
         chain: ChainId,
         (inode, chunk): (InodeId, ChunkId),
-        (session, cut): (SessionId, CutEpoch),
+        (session, cut, volume): (SessionId, CutEpoch, VolumeId),
         (level, durability): (Level, Durability),
         mutation: &Mutation,
         payload: Bytes,
@@ -134,6 +134,7 @@ impl Chunks {
                 uncut_since: None,
                 cut,
                 mutation: mutation.clone(),
+                volume,
             })
         };
         let answer = self.drive(&ask, &build, &[payload]).await?;
@@ -304,7 +305,7 @@ impl Chunks {
         level: Level,
         (inode, data): (InodeId, DataId),
         from: ChunkIndex,
-        (session, cut): (SessionId, CutEpoch),
+        (session, cut, volume): (SessionId, CutEpoch, VolumeId),
         deadline: Instant,
     ) -> Result<Epoch> {
         let what = || format!("truncate of inode {inode} from chunk {from}");
@@ -325,6 +326,7 @@ impl Chunks {
             from,
             cut,
             session,
+            volume,
         };
         let answer = self.drive(&ask, &build, &[]).await?;
         match answer.response {
@@ -372,6 +374,7 @@ impl Chunks {
             data,
             from,
             wanted,
+            snapshot: inode.snapshot(),
         };
         match self.drive(&ask, &build, &[]).await?.response {
             StorageResponse::FileRuns(runs) => Ok(runs),
@@ -444,6 +447,7 @@ impl ReadRequest {
             level: self.level,
             not_before: self.not_before,
             session: self.session,
+            snapshot: self.inode.snapshot(),
         }
     }
 }

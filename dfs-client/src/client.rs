@@ -13,6 +13,7 @@ mod names;
 mod opening;
 mod readings;
 mod reopening;
+mod snapshots;
 mod syncs;
 mod xattrs;
 
@@ -140,6 +141,8 @@ impl Client {
 
     async fn change(&self, caller: Caller, op: NamespaceOp) -> Result<NamespaceChange> {
         let (session, deadline) = (&self.mount().session, self.mount().deadline());
+        session.check_writable(op.parents().chain(op.subject()))?;
+        let _unpaused = session.unpaused().await;
         let change = session.change(caller, op, deadline).await?;
         if self.shared.syncs_names {
             session.wait_reported(deadline).await?;

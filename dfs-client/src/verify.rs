@@ -265,6 +265,7 @@ impl Look<'_> {
             level: Level::One,
             not_before: ChunkVersion::NONE,
             session: SessionId::SYSTEM,
+            snapshot: None,
         };
         let (response, payload) = self.admin.storage_data(self.table, node, &request).await?;
         let StorageResponse::Read { version, runs } = response else {

@@ -18,6 +18,8 @@ use serde::{Deserialize, Serialize};
 use crate::cut::CutEpoch;
 use crate::error::{Error, ErrorCode};
 use crate::id::{ChainTableId, DataId, NodeName, Role, SessionId};
+use crate::snapshot::SnapshotSlot;
+use crate::volume::VolumeId;
 
 /// Certificates of clients from this number on belong to users. Lower ones belong to hosts.
 pub const FIRST_USER: u64 = 1_000;
@@ -429,8 +431,22 @@ pub struct Capability {
     pub cut: CutEpoch,
     /// The file's chunks may be written only to chains of this table.
     pub table: ChainTableId,
+    /// The user's word on the volume would let a write bypass its snapshots.
+    pub volume: VolumeId,
+    /// It is only for the data as it was in this snapshot.
+    pub snapshot: Option<SnapshotSlot>,
     pub epoch: AccessEpoch,
     pub tag: [u8; 16],
+}
+
+/// What a [`Capability`] is bound to.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DataPlace {
+    pub data: DataId,
+    pub cut: CutEpoch,
+    pub table: ChainTableId,
+    pub volume: VolumeId,
+    pub snapshot: Option<SnapshotSlot>,
 }
 
 impl Capability {
@@ -453,6 +469,8 @@ impl AccessKey {
             capability.following,
             capability.cut.0,
             u64::from(capability.table.0),
+            u64::from(capability.volume.0),
+            capability.snapshot.map_or(u64::MAX, |slot| slot.0.into()),
             capability.epoch.0,
             u64::from(capability.read) | u64::from(capability.write) << 1,
         ] {
@@ -469,7 +487,13 @@ impl AccessKey {
         &self,
         user: UserId,
         session: SessionId,
-        (data, cut, table): (DataId, CutEpoch, ChainTableId),
+        DataPlace {
+            data,
+            cut,
+            table,
+            volume,
+            snapshot,
+        }: DataPlace,
         (read, write): (bool, bool),
     ) -> Capability {
         let mut capability = Capability {
@@ -480,6 +504,8 @@ impl AccessKey {
             write,
             cut,
             table,
+            volume,
+            snapshot,
             epoch: self.epoch,
             tag: [0; 16],
         };
@@ -490,7 +516,11 @@ impl AccessKey {
     /// A capability for the data of the files that will get these reserved inode numbers.
     #[must_use]
     pub fn grant_reserved(&self, user: UserId, session: SessionId, numbers: Range<u64>) -> Option<Capability> {
-        let place = (DataId::numbered(numbers.start), CutEpoch::NONE, ChainTableId(0));
+        let place = DataPlace {
+            data: DataId::numbered(numbers.start),
+            volume: VolumeId::UNKNOWN,
+            ..DataPlace::default()
+        };
         let mut capability = self.grant(user, session, place, (false, true));
         capability.following = numbers
             .end

@@ -102,6 +102,8 @@ codes! {
     TooDeep = 26, 40, Fatal;
     /// A program runs from the file.
     TextBusy = 27, 26, Fatal;
+    /// A snapshot, or a standby cluster.
+    ReadOnly = 28, 30, Fatal;
 
     // The caller's view of the cluster is out of date.
     /// This metadata server is not the leader. The response names the leader.

@@ -72,6 +72,9 @@ codes! {
     MachineNameShared = "MACHINE_NAME_SHARED",
     LinkSlow = "LINK_SLOW",
     FeedBehind = "FEED_BEHIND",
+    SnapshotLate = "SNAPSHOT_LATE",
+    BackupOld = "BACKUP_OLD",
+    StandbyBehind = "STANDBY_BEHIND",
 }
 
 impl fmt::Display for HealthCode {

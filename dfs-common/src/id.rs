@@ -125,6 +125,11 @@ id! {
     KeyRevision(u64)
 }
 
+id! {
+    /// A snapshot. Numbers rise over all volumes, begin at 1 and are never reused.
+    SnapshotId(u32)
+}
+
 impl KekVersion {
     /// The key in `files.key`, which is the same for all volumes.
     pub const FILES_KEY: Self = Self(1);

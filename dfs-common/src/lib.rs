@@ -31,6 +31,8 @@ pub mod planted;
 pub mod policy;
 pub mod principal;
 pub mod quantity;
+pub mod retention;
+pub mod snapshot;
 pub mod time;
 pub mod timing;
 pub mod token;
@@ -56,7 +58,7 @@ pub use health::{HealthChange, HealthCode, HealthEvent, Problem};
 pub use id::{
     ActorId, BlockIndex, CertificateIssue, ChainId, ChainTableId, ChunkId, ChunkIndex, ClusterId, DataId, Epoch,
     FileHandleId, Hold, HoldEpoch, Incarnation, InodeId, KekVersion, KeyRevision, MetaId, NodeName, RequestId, Role,
-    RoutingVersion, SequenceNumber, SessionId, StorageId, StoreId,
+    RoutingVersion, SequenceNumber, SessionId, SnapshotId, StorageId, StoreId,
 };
 pub use id_map::{HostMap, IdMap, IdRange, MappedHost};
 pub use layout::Layout;
@@ -66,6 +68,8 @@ pub use lock::{FileLock, LockFamily, LockKind, LockOwner, LockRange, LockRefusal
 pub use name::{Place, ValidName};
 pub use policy::{ConflictPolicy, Policy, PolicyChange, Profile};
 pub use principal::{Principal, PrincipalChange, PrincipalKind, Principals, Roster, Standing};
+pub use retention::Retention;
+pub use snapshot::{Generation, LiveSnapshots, Snapshot, SnapshotName, SnapshotSlot};
 pub use time::Timestamp;
 pub use timing::Timing;
 pub use token::{Token, TokenId, TokenInfo, TokenRequest};

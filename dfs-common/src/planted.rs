@@ -30,6 +30,9 @@ bugs! {
     /// Bugs in the cores of the servers.
     EVERY {
         SkipFsync = "an fsync is skipped";
+        ForwardLacksGeneration = "only the head keeps what a snapshot needs";
+        CopyWithoutPins = "a resync leaves out the blocks that only snapshots have";
+        UnpinDropsShared = "the removal of a snapshot drops blocks that an earlier one has";
         FsyncRetried = "fsync is retried after EIO, and its success is believed";
         PoisonIgnored = "a poisoned store continues";
         EmptiesTheLastCopy = "a condemned store is emptied even if it has the only copy";
@@ -110,6 +113,8 @@ bugs! {
         RenewedByAnswer = "leases count from the answer, not from the request";
         OwnNameKept = "a mount keeps a name that it has changed itself";
         OwnListingKept = "a mount keeps the listing of a directory that it has changed";
+        PauseUnawaited = "a snapshot does not wait for the mounts that write";
+        PauseUnflushed = "a mount pauses for a snapshot without sending its writes";
         NewLeaderHurries = "a new leader does not wait for the mounts";
         SilenceTooShort = "the leader ignores leases before they have expired";
         SilenceEndless = "a silent mount keeps others waiting until its session ends";

@@ -15,6 +15,8 @@ impl VolumeId {
     pub const DEFAULT: Self = Self(0);
 
     pub const FIRST: Self = Self(1);
+    /// In a mutation whose volume nobody vouches for. The snapshots of all volumes apply to it.
+    pub const UNKNOWN: Self = Self(u32::MAX);
 }
 
 impl fmt::Display for VolumeId {

@@ -108,6 +108,7 @@ fn messages_encode_to_their_golden_bytes() {
                 version: ChunkVersion::NONE,
             }],
         },
+        volume: dfs_common::VolumeId::DEFAULT,
     };
     golden.message(
         "hello",
@@ -128,6 +129,7 @@ fn messages_encode_to_their_golden_bytes() {
                 logical: 0x66,
             },
             everywhere: false,
+            generation: dfs_common::Generation::NONE,
         }),
     );
     golden.message("storage-chunk-state", &StorageRequest::ChunkState { chain, chunk });
@@ -142,6 +144,7 @@ fn messages_encode_to_their_golden_bytes() {
             level: Level::One,
             not_before: version,
             session: SessionId(7),
+            snapshot: None,
         },
     );
     golden.message(
@@ -164,6 +167,7 @@ fn messages_encode_to_their_golden_bytes() {
             from: ChunkIndex(1),
             cut: dfs_common::CutEpoch(3),
             session: SessionId(7),
+            volume: dfs_common::VolumeId::DEFAULT,
         },
     );
     golden.message(
@@ -174,6 +178,7 @@ fn messages_encode_to_their_golden_bytes() {
             data: DataId::numbered(7),
             from: (ChunkIndex(2), BlockIndex(5)),
             wanted: RunsWanted::Count,
+            snapshot: None,
         },
     );
     let mut runs = FileRuns::default();

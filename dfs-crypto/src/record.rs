@@ -26,6 +26,11 @@ impl std::fmt::Debug for RecordSealer {
 }
 
 impl RecordSealer {
+    /// Seals what a repository of backups stores, under the repository's own key.
+    pub fn for_backups(key: &[u8; 32]) -> Result<Self> {
+        Self::new(CipherLibrary::default(), key)
+    }
+
     pub(crate) fn new(library: CipherLibrary, key: &[u8; 32]) -> Result<Self> {
         Ok(Self {
             aead: Aead::new(library, key)?,

@@ -230,7 +230,10 @@ singles! {
             "The round trip between servers that leases allow for; 0 on a local network. Only at the leader.";
         FeedsBehind = "dfs_feeds_behind", None, Gauge, META,
             "Feeds of changes that are further behind than they may be, or have missed events. Only at the leader.";
-        FeedLagSeconds = "dfs_feed_lag_seconds", None, Gauge, META,
+        Snapshots = "dfs_snapshots", None, Gauge, META, "Snapshots of all volumes. Only at the leader.";
+    SnapshotsLate = "dfs_snapshots_late", None, Gauge, META, "Volumes that lack their last scheduled snapshot. Only at the leader.";
+    BackupsOld = "dfs_backups_old", None, Gauge, META, "Backups that are older than they may be, in a standby the restored one. Only at the leader.";
+    FeedLagSeconds = "dfs_feed_lag_seconds", None, Gauge, META,
             "The age of the oldest record that a feed of changes has not read. Only at the leader.";
         KeyServers = "dfs_key_servers", None, Gauge, META, "Key servers. Only at the leader.";
         KeyServersDown = "dfs_key_servers_down", None, Gauge, META,

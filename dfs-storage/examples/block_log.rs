@@ -33,6 +33,7 @@ fn write(store: &ChunkStore, n: u64, blocks: u32, payload: &Bytes) -> Result<(),
         level: Level::Quorum,
         cut: dfs_common::CutEpoch::NONE,
         stamp: HybridClock::default(),
+        generation: dfs_common::Generation::NONE,
     };
     store.apply(ChainId(1), chunk, version, origin, &mutation, payload)
 }

@@ -1,12 +1,15 @@
 //! Reads one chunk in parts for a syncing member. The chunk does not change meanwhile.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
+use dfs_common::planted::{self, Bug};
 use dfs_common::units::MAX_CHUNK_BLOCKS;
 use dfs_common::wire::storage::{BlockRun, ChunkMemory, InstallPart};
-use dfs_common::{BlockIndex, ChunkId, ChunkVersion, ErrorCode, Reason, Result};
+use dfs_common::{BlockIndex, ChunkId, ChunkVersion, ErrorCode, Reason, Result, SnapshotId};
 use dfs_replica::CopyReport;
 
-use crate::store::{ChunkRead, ChunkStore};
+use crate::store::{ChunkRead, ChunkStore, Selection};
 
 #[derive(Debug, thiserror::Error)]
 #[error("chunk {chunk} went from {from} to {to} while it was copied")]
@@ -34,8 +37,19 @@ pub struct Copying {
     begun: bool,
     /// The part that was read last. It is sent only when the next one has been read, so that the
     /// last part with blocks can be marked as the final one.
-    ready: Option<(Vec<BlockRun>, Bytes)>,
+    ready: Option<Blocks>,
     finished: bool,
+    /// As they were at the beginning. Pins of removed snapshots may go meanwhile.
+    memory: ChunkMemory,
+    kept: VecDeque<(SnapshotId, BlockRun)>,
+}
+
+/// The content of one part.
+#[derive(Debug, Default)]
+struct Blocks {
+    pin: Option<SnapshotId>,
+    runs: Vec<BlockRun>,
+    payload: Bytes,
 }
 
 /// What to do next.
@@ -49,7 +63,13 @@ pub enum Part {
 impl Copying {
     #[must_use]
     pub fn new(store: &ChunkStore, chunk: ChunkId, part_blocks: u32) -> Self {
+        let (memory, mut kept) = store.history(chunk);
+        if planted::is(Bug::CopyWithoutPins) {
+            kept.clear();
+        }
         Self {
+            memory,
+            kept: kept.into(),
             chunk,
             version: store.version(chunk),
             part_blocks,
@@ -77,45 +97,79 @@ impl Copying {
                 size_bytes: self.size_bytes,
             }));
         }
-        while let Some(read) = self.read(store)? {
-            if read.version != self.version {
-                return Err(Changed {
-                    chunk: self.chunk,
-                    from: self.version,
-                    to: read.version,
-                }
-                .into());
-            }
-            if let Some(before) = self.ready.replace((read.runs, read.payload)) {
+        while let Some(blocks) = self.read(store)? {
+            if let Some(before) = self.ready.replace(blocks) {
                 return Ok(self.part(before, None));
             }
         }
         self.finished = true;
-        let last = self.ready.take().unwrap_or_default();
-        Ok(self.part(last, Some(store.memory(self.chunk))))
+        let (last, memory) = (self.ready.take().unwrap_or_default(), std::mem::take(&mut self.memory));
+        Ok(self.part(last, Some(memory)))
     }
 
-    fn part(&mut self, (runs, payload): (Vec<BlockRun>, Bytes), memory: Option<ChunkMemory>) -> Part {
+    fn part(&mut self, Blocks { pin, runs, payload }: Blocks, memory: Option<ChunkMemory>) -> Part {
         self.size_bytes += payload.len() as u64;
         let part = InstallPart {
             begin: !std::mem::replace(&mut self.begun, true),
             done: memory.is_some(),
             runs,
             memory: memory.unwrap_or_default(),
+            pin,
         };
         Part::ToSend(part, payload)
     }
 
     /// Reads the next blocks that are not all holes.
-    fn read(&mut self, store: &ChunkStore) -> Result<Option<ChunkRead>> {
+    fn read(&mut self, store: &ChunkStore) -> Result<Option<Blocks>> {
         while self.first < MAX_CHUNK_BLOCKS {
             let blocks = self.part_blocks.min(MAX_CHUNK_BLOCKS - self.first);
-            let read = store.read(self.chunk, BlockIndex(self.first), blocks)?;
+            let ChunkRead { runs, payload, .. } =
+                self.unchanged(store.read(self.chunk, BlockIndex(self.first), blocks)?)?;
             self.first += blocks;
-            if !read.runs.is_empty() {
-                return Ok(Some(read));
+            if !runs.is_empty() {
+                return Ok(Some(Blocks {
+                    pin: None,
+                    runs,
+                    payload,
+                }));
             }
         }
-        Ok(None)
+        self.read_kept(store)
+    }
+
+    /// Reads the next blocks that one pin keeps.
+    fn read_kept(&mut self, store: &ChunkStore) -> Result<Option<Blocks>> {
+        let Some(&(pin, _)) = self.kept.front() else {
+            return Ok(None);
+        };
+        let (mut runs, mut payload, mut room) = (Vec::new(), Vec::new(), self.part_blocks);
+        while room > 0
+            && let Some((_, run)) = self.kept.front_mut().filter(|(of, _)| *of == pin)
+        {
+            let blocks = run.blocks.min(room);
+            let read = store.read_selected(self.chunk, Selection::WrittenBy(run.version), run.first, blocks)?;
+            (run.first.0, run.blocks, room) = (run.first.0 + blocks, run.blocks - blocks, room - blocks);
+            self.kept.pop_front_if(|(_, run)| run.blocks == 0);
+            let read = self.unchanged(read)?;
+            runs.extend(read.runs);
+            payload.extend_from_slice(&read.payload);
+        }
+        Ok(Some(Blocks {
+            pin: Some(pin),
+            runs,
+            payload: payload.into(),
+        }))
+    }
+
+    fn unchanged(&self, read: ChunkRead) -> Result<ChunkRead> {
+        if read.version == self.version {
+            return Ok(read);
+        }
+        Err(Changed {
+            chunk: self.chunk,
+            from: self.version,
+            to: read.version,
+        }
+        .into())
     }
 }

@@ -143,6 +143,7 @@ mod tests {
                 cut: CutEpoch::NONE,
                 stamp: HybridClock::default(),
                 requests: requests.to_vec(),
+                pins: Vec::new(),
             },
             runs: runs.to_vec(),
         }

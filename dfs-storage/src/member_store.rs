@@ -1,14 +1,16 @@
 //! Connects a chain's member to the block log: lets it read the store's index, and carries out its
 //! store work. Used by the service and by the simulator.
 
+use std::sync::Arc;
+
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::reserve_bytes;
-use dfs_common::wire::storage::{FileRuns, RunsWanted, StorageResponse};
+use dfs_common::wire::storage::{FileRuns, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Error, HybridClock, RequestId, SessionId,
-    StorageId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Error, HybridClock, LiveSnapshots,
+    RequestId, SessionId, StorageId,
 };
-use dfs_replica::{Input, StoreView, StoreWork};
+use dfs_replica::{Input, RunsQuery, StoreView, StoreWork};
 
 use crate::store::{ChunkStore, StoreError};
 
@@ -20,6 +22,7 @@ pub trait Surroundings {
     fn is_full(&self, member: StorageId) -> bool;
     /// Whether another chunk may be copied to a successor now.
     fn may_copy(&self) -> bool;
+    fn snapshots(&self) -> Arc<LiveSnapshots>;
 }
 
 /// A member's view of its node.
@@ -62,8 +65,12 @@ impl StoreView for View<'_> {
         self.store.file_end(chain, data, from)
     }
 
-    fn file_runs(&self, chain: ChainId, data: DataId, from: (ChunkIndex, BlockIndex), wanted: RunsWanted) -> FileRuns {
-        self.store.file_runs(chain, data, from, wanted)
+    fn file_runs(&self, chain: ChainId, query: RunsQuery) -> Option<FileRuns> {
+        self.store.file_runs(chain, query, &self.snapshots())
+    }
+
+    fn snapshots(&self) -> Arc<LiveSnapshots> {
+        self.node.snapshots()
     }
 
     fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId> {
@@ -142,7 +149,7 @@ pub fn execute(store: &ChunkStore, chain: ChainId, work: StoreWork) -> Input {
                     store.install_begin(chain, chunk)?;
                 }
                 if !part.runs.is_empty() {
-                    store.install_part(chunk, &part.runs, &payload)?;
+                    store.install_part(chunk, part.pin, &part.runs, &payload)?;
                 }
                 if part.done {
                     store.install_finish(chain, chunk, version, &part.memory)?;

@@ -4,11 +4,11 @@
 //! version may be shown. It is asked twice because the chain may change while the disk works.
 
 use bytes::Bytes;
-use dfs_common::Epoch;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::{ChunkVersion, Epoch, LiveSnapshots};
 use dfs_replica::{Input, ReadAsk, WaiterId, target};
 
-use crate::store::{ChunkRead, ChunkStore, StoreError};
+use crate::store::{ChunkRead, ChunkStore, Selection, StoreError};
 
 /// A read whose blocks have not been fetched yet.
 #[derive(Clone, Copy, Debug)]
@@ -32,8 +32,10 @@ impl Read {
     }
 
     /// Reads the blocks, once the member has admitted the request. May wait for the disk.
-    pub fn fetch(self, store: &ChunkStore) -> Result<Fetched, StoreError> {
-        let data = store.read(self.ask.chunk, self.ask.first, self.ask.blocks)?;
+    pub fn fetch(self, store: &ChunkStore, live: &LiveSnapshots) -> Result<Fetched, StoreError> {
+        // The member does not confirm a read whose snapshot is gone.
+        let selection = Selection::of(self.ask.snapshot, live).unwrap_or(Selection::WrittenBy(ChunkVersion::NONE));
+        let data = store.read_selected(self.ask.chunk, selection, self.ask.first, self.ask.blocks)?;
         Ok(Fetched { read: self, data })
     }
 }

@@ -38,6 +38,10 @@ impl Surroundings for Evicted {
     fn may_copy(&self) -> bool {
         true
     }
+
+    fn snapshots(&self) -> std::sync::Arc<dfs_common::LiveSnapshots> {
+        std::sync::Arc::default()
+    }
 }
 
 /// A head that is the only member of its chain.
@@ -174,6 +178,7 @@ impl Head {
             uncut_since: None,
             cut: CutEpoch(cut),
             mutation,
+            volume: dfs_common::VolumeId::DEFAULT,
         };
         self.step(Input::Mutate {
             waiter,
@@ -202,6 +207,7 @@ impl Head {
             from: ChunkIndex(from),
             cut: CutEpoch(cut),
             session: SessionId(3),
+            volume: dfs_common::VolumeId::DEFAULT,
         });
         self.run();
         match self.answer(waiter).unwrap() {

@@ -85,6 +85,9 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::MachineDown
         | C::MachineNameShared
         | C::FeedBehind
+        | C::SnapshotLate
+        | C::BackupOld
+        | C::StandbyBehind
         | C::AuditShort => false,
     }
 }

@@ -486,6 +486,36 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         ],
     ),
     entry(
+        HealthCode::SnapshotLate,
+        Health::Degraded,
+        "A scheduled snapshot is missing",
+        [
+            "A mount that writes to the volume does not pause, the volume has too many snapshots, or a metadata disk is full.",
+            "What has changed since the last snapshot cannot be brought back.",
+            "`dfs snapshot create PATH --wait 0` says why it fails.",
+        ],
+    ),
+    entry(
+        HealthCode::BackupOld,
+        Health::Degraded,
+        "The last backup is too old",
+        [
+            "`dfs backup create` has failed, or has not run, for longer than its `--max-age`.",
+            "The loss of the cluster would take everything that has changed since.",
+            "Run it by hand, and read its messages. If nobody needs it: `dfs backup stop PATH --to URL`.",
+        ],
+    ),
+    entry(
+        HealthCode::StandbyBehind,
+        Health::Degraded,
+        "The standby is behind",
+        [
+            "`dfs backup restore --follow` has stopped, is still at its first restore, or finds no new backups.",
+            "A promotion would lose more than `--max-age` allows.",
+            "Read its messages, and check the backups of the primary cluster: `dfs backup list URL`.",
+        ],
+    ),
+    entry(
         HealthCode::FeedBehind,
         Health::Degraded,
         "A feed of changes is behind",

@@ -326,6 +326,10 @@ impl Findings {
                 "keep more (dfs audit settings --keep SIZE), or run dfs audit archive regularly and lower --days",
             );
         }
+        for overdue in &status.overdue {
+            let (code, subject, text, remedy) = crate::protection::describe(overdue);
+            self.add(code, &subject, text, remedy);
+        }
         for (name, feed) in &status.late_feeds {
             let state = if feed.has_gap {
                 "has missed events, which the audit trail no longer has".to_owned()

@@ -13,6 +13,7 @@ mod finding;
 mod findings;
 mod key_service;
 mod machines;
+mod protection;
 mod severity;
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@ use dfs_common::wire::meta::{
     ClusterStatus, DamageCount, DiskRoom, Keeper, MetaStatus, OldAddress, Panicked, Panics, ShortTrail, StorageStatus,
     WrongClock,
 };
+use dfs_common::wire::snapshots::{BackupKey, Overdue};
 use dfs_common::{
     ChainId, ChainInfo, ChainMember, ChainTableId, ClusterId, Duty, Epoch, HealthCode, Incarnation, InodeId,
     MemberState, MetaId, NodeInfo, NodeName, Rest, RoutingTable, Scarce, StorageId, StoreId,
@@ -75,6 +76,7 @@ fn healthy() -> ClusterStatus {
         locked_out: [].into(),
         unconfirmed: Vec::new(),
         short_trail: None,
+        overdue: Vec::new(),
         late_feeds: std::collections::BTreeMap::new(),
         slow_links: Vec::new(),
     }
@@ -188,6 +190,16 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
             };
             status.slow_links = vec![(StorageId(2).into(), link)];
         }
+        HealthCode::SnapshotLate => status.overdue.push(Overdue::Snapshot(dfs_common::VolumeId(1))),
+        HealthCode::StandbyBehind => status.overdue.push(Overdue::Standby { seconds: Some(600) }),
+        HealthCode::BackupOld => status.overdue.push(Overdue::Backup {
+            key: BackupKey {
+                url: "s3://vault".into(),
+                path: "/".into(),
+            },
+            seconds: 90_000,
+            is_complete: true,
+        }),
         HealthCode::FeedBehind => {
             use dfs_common::wire::feed::{Feed, FeedStatus};
             let feed = Feed {

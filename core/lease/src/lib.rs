@@ -51,5 +51,5 @@ pub use listings::Page;
 pub use prefetch::{HELD_FIRST, Prefetcher};
 pub use sequence::{EventLog, Sequence, Stamp};
 pub use shown::{Name, Outdated, Shown};
-pub use table::{Claim, HoldWait, LeaseTable, ReadMark, Restriction, Trust, Wait};
+pub use table::{Claim, HoldWait, LeaseTable, PauseWait, ReadMark, Restriction, Trust, Wait};
 pub use writes::WriteLeases;

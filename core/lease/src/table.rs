@@ -11,6 +11,7 @@ mod epoch;
 mod holder;
 mod holds;
 mod leased;
+mod pause;
 mod programs;
 mod users;
 mod write;
@@ -23,7 +24,8 @@ use dfs_common::wire::lease::{
     Grant, GrantNumber, LEASE_MS, LEASE_OVER_MS, LeaseRun, RecallQuestion, Recalls, WriteRecall,
 };
 use dfs_common::wire::meta::{Run, SESSION_LEASE_MS};
-use dfs_common::{InodeId, SessionId, VolumeId};
+use dfs_common::{InodeId, SessionId, SnapshotSlot, VolumeId};
+use pause::Pauses;
 
 use crate::access::Access;
 use crate::grant::KEPT;
@@ -34,6 +36,7 @@ use epoch::Holds;
 pub use epoch::{HoldWait, Restriction, Trust};
 use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
 use leased::{Lease, Leased, Recalled, Writer};
+pub use pause::PauseWait;
 
 /// Maximum number of inodes in the table, at some 110 bytes each. When it is full, the session with
 /// the most leases has to start a new run.
@@ -156,14 +159,17 @@ pub struct LeaseTable {
     last_grant: GrantNumber,
     /// The volumes of the files that each session was told about.
     volumes: BTreeMap<SessionId, BTreeSet<VolumeId>>,
+    pauses: Pauses,
 }
 
 impl LeaseTable {
     /// `live`: all sessions that an earlier leader may have granted leases to.
     #[must_use]
     pub fn new(term: u64, now_ms: u64, live: impl IntoIterator<Item = SessionId>) -> Self {
+        let live: BTreeSet<SessionId> = live.into_iter().collect();
         Self {
             term,
+            pauses: Pauses::new(live.clone()),
             earlier_until_ms: now_ms + LEASE_OVER_MS,
             unheard: live
                 .into_iter()
@@ -270,12 +276,14 @@ impl LeaseTable {
             .get(&session)
             .is_none_or(|holder| !holder.joined || holder.is_full || !holder.open.is_empty())
             || self.must_tell_of_recall(session)
+            || self.must_tell_of_pause(session)
     }
 
     /// The answer to a request for recalls. It renews the session's leases.
     pub fn answer(&mut self, now_ms: u64, session: SessionId) -> Recalls {
         let term = self.term;
         let alone = self.is_alone(session);
+        let pause = self.tell_of_pause(session);
         let Some(holder) = self.sessions.get_mut(&session) else {
             return Recalls {
                 run: LeaseRun {
@@ -283,6 +291,7 @@ impl LeaseTable {
                     number: first_run(session),
                 },
                 alone,
+                pause,
                 ..Recalls::default()
             };
         };
@@ -306,6 +315,7 @@ impl LeaseTable {
             number: holder.recalls,
             kept: holder.kept,
             alone,
+            pause,
             ..Recalls::default()
         };
         for &Recall {
@@ -356,6 +366,8 @@ impl LeaseTable {
             let is_busy = (leased.is_changing() && !planted::is(Bug::GrantDuringChange))
                 || leased.writer.is_some_and(|writer| writer.session != session)
                 || leased.cooling_until_ms > now_ms
+// No change recalls the list of snapshots.
+|| inode.snapshot() == Some(SnapshotSlot::LIST)
                 || self.changes.has_since(since.mark, &inode);
             if is_busy {
                 if leased.is_idle(now_ms) {
@@ -592,6 +604,7 @@ impl LeaseTable {
         self.leave_unfenced(now_ms, session);
         self.sessions.remove(&session);
         self.volumes.remove(&session);
+        self.pauses.forget(session);
         self.holds.remove(&session);
         self.end_programs(session);
         self.unheard.remove(&session);

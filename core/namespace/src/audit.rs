@@ -9,9 +9,10 @@ use dfs_common::wire::feed::FeedChange;
 use dfs_common::wire::keys::{KeyEvent, list_versions};
 use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
+use dfs_common::wire::snapshots::SnapshotChange;
 use dfs_common::{
     Error, ErrorCode, InodeId, NodeName, PolicyChange, PrincipalChange, PrincipalKind, PrincipalName, SessionId,
-    Timestamp, User, VolumeChange, VolumeLimits,
+    Snapshot, Timestamp, User, VolumeChange, VolumeLimits,
 };
 
 use crate::command::{CommandKind, Denial, HealthCommand, KeyCommand, Outcome};
@@ -188,19 +189,19 @@ impl Denial {
 
 /// Records of a command that does not change the namespace, without time and actor. Most such
 /// commands come from the group itself and need no record.
+#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Record<'static>> {
-    let denied = match outcome {
-        Outcome::Administered(Err(error)) | Outcome::UserAdded(Err(error)) if is_denial(error.code) => {
-            Some(name_of(error.code))
+    let refusal = match outcome {
+        Outcome::Administered(Err(error)) | Outcome::UserAdded(Err(error)) | Outcome::TokenIssued(Err(error)) => {
+            Some(error.code)
         }
-        Outcome::TokenIssued(Err(error)) if is_denial(error.code) => Some(name_of(error.code)),
-        Outcome::SessionOpened(_)
-        | Outcome::Administered(Ok(()))
-        | Outcome::UserAdded(Ok(_))
-        | Outcome::Revoked(_)
-        | Outcome::TokenIssued(Ok(_)) => None,
-        _ => return Vec::new(),
+        _ => None,
     };
+    let denied = refusal.filter(|&code| is_denial(code)).map(name_of);
+    if denied.is_none() && !is_success(outcome) {
+        return Vec::new();
+    }
+
     let session = match outcome {
         Outcome::SessionOpened(session) => *session,
         _ => SessionId::SYSTEM,
@@ -255,6 +256,13 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         CommandKind::Health(HealthCommand::Mute { code, seconds: 0 }) => ("unmute", None, code.to_string()),
         CommandKind::Health(HealthCommand::Mute { code, seconds }) => ("mute", None, format!("{code} for {seconds} s")),
         CommandKind::SetAudit(settings) => ("set-audit", None, of_audit(*settings)),
+        CommandKind::ConfirmSnapshots(_) if let Outcome::Snapshots(Ok(made)) = outcome => {
+            let made = made.iter().map(of_made);
+            return made
+                .map(|(root, detail)| record("create-snapshot", root, detail))
+                .collect();
+        }
+        CommandKind::ChangeSnapshots(change) => of_snapshots(change),
         CommandKind::ChangeFeed(change) if let Some(described) = of_feed(change) => described,
         CommandKind::Keys(KeyCommand::Record(event)) => of_keys(event),
         CommandKind::Revoke(name) => ("revoke-certificates", None, name.to_string()),
@@ -282,6 +290,48 @@ fn of_feed(change: &FeedChange) -> Option<(&'static str, Option<InodeId>, String
         FeedChange::RecordWrites(false) => ("set-audit", None, WITHOUT_WRITES.to_owned()),
         FeedChange::Advance { .. } | FeedChange::SetMaxLag(..) => return None,
     })
+}
+
+const fn is_success(outcome: &Outcome) -> bool {
+    matches!(
+        outcome,
+        Outcome::SessionOpened(_)
+            | Outcome::Administered(Ok(()))
+            | Outcome::UserAdded(Ok(_))
+            | Outcome::Revoked(_)
+            | Outcome::Snapshots(Ok(_))
+            | Outcome::TokenIssued(Ok(_))
+    )
+}
+
+fn of_made(snapshot: &Snapshot) -> (Option<InodeId>, String) {
+    (
+        Some(snapshot.root),
+        format!("{} as snapshot {}", snapshot.name, snapshot.id),
+    )
+}
+
+fn of_snapshots(change: &SnapshotChange) -> (&'static str, Option<InodeId>, String) {
+    let (action, detail) = match change {
+        SnapshotChange::Remove(id) => ("remove-snapshot", format!("snapshot {id}")),
+        SnapshotChange::Hold(id, until) => (
+            "hold-snapshot",
+            format!("snapshot {id} until {} (Unix time)", until.to_parts().0),
+        ),
+        SnapshotChange::Schedule(volume, Some(retention)) => {
+            ("schedule-snapshots", format!("volume {volume}: {retention}"))
+        }
+        SnapshotChange::Schedule(volume, None) => ("schedule-snapshots", format!("volume {volume}: none")),
+        SnapshotChange::NoteBackup(key, Some(_)) => ("backup", format!("{} to {}", key.path, key.url)),
+        SnapshotChange::NoteBackup(key, None) => ("forget-backup", format!("{} to {}", key.path, key.url)),
+        SnapshotChange::BeginStandby(standby) => ("follow-backup", standby.url.clone()),
+        SnapshotChange::UpdateStandby(standby) => (
+            "restore-backup",
+            standby.restoring.clone().unwrap_or_else(|| "done".to_owned()),
+        ),
+        SnapshotChange::Promote(_) => ("promote", String::new()),
+    };
+    (action, None, detail)
 }
 
 fn of_volume(directory: InodeId, change: VolumeChange) -> (&'static str, Option<InodeId>, String) {

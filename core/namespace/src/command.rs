@@ -10,10 +10,11 @@ use dfs_common::wire::keys::{KeyEvent, KeyReplacement, LogMark};
 use dfs_common::wire::members::MemberKey;
 use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, HeldChange, NodeAction, Reservation, UpdateId};
 use dfs_common::wire::namespace::{Attributes, NamespaceChange};
+use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange};
 use dfs_common::{
     ChunkId, Error, ErrorCode, HealthCode, Hold, HoldEpoch, InodeId, KekVersion, Level, MetaId, MetaPlace, NodeName,
-    PrincipalChange, Problem, SessionId, StorageId, Timestamp, Token, TokenId, TokenRequest, TrashId, User, UserId,
-    ValidName, VolumeChange, VolumeId, VolumeLimits,
+    PrincipalChange, Problem, SessionId, Snapshot, SnapshotId, StorageId, Timestamp, Token, TokenId, TokenRequest,
+    TrashId, User, UserId, ValidName, VolumeChange, VolumeId, VolumeLimits,
 };
 
 use crate::obstacle::{Growing, Obstacle};
@@ -202,6 +203,15 @@ pub enum CommandKind {
     /// give the same rows whichever program applies them.
     BeginEvents,
     ChangeFeed(FeedChange),
+    /// Rows are saved for these snapshots from now on. Nobody sees them before they are confirmed, and
+    /// earlier ones that are not confirmed are given up.
+    BeginSnapshots(NewSnapshots),
+    /// Every storage node keeps the data of these snapshots.
+    ConfirmSnapshots(Vec<SnapshotId>),
+    AbandonSnapshots,
+    ChangeSnapshots(SnapshotChange),
+    /// Drops some saved rows of removed snapshots.
+    CollectSnapshots,
 }
 
 /// Somebody has read a file, or has got the means to, for the audit trail.
@@ -299,4 +309,5 @@ pub enum Outcome {
     Paused,
     /// Certificates are revoked. Sessions from this one on were opened afterwards.
     Revoked(SessionId),
+    Snapshots(Result<Vec<Snapshot>, Error>),
 }

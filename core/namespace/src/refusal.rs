@@ -88,6 +88,8 @@ pub(crate) enum Refusal {
     DataInUse(DataId),
     #[error("the state answers this itself")]
     NotFromRows,
+    #[error("this does not work inside a snapshot; see: dfs inventory")]
+    InSnapshot,
 }
 
 impl Reason for Refusal {
@@ -111,7 +113,7 @@ impl Reason for Refusal {
             Self::TooFarApart { .. } => ErrorCode::TooDeep,
             Self::TooLong { .. } => ErrorCode::FileTooBig,
             Self::DefaultOfFile | Self::MoveOfOther(_) => ErrorCode::AccessDenied,
-            Self::OtherAttribute | Self::NotFromRows => ErrorCode::NotSupported,
+            Self::OtherAttribute | Self::NotFromRows | Self::InSnapshot => ErrorCode::NotSupported,
             Self::StaleCut { .. } => ErrorCode::StaleCut,
             Self::KeyOfOtherVolume(_) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
             Self::KekRetired(..) => ErrorCode::NoKey,

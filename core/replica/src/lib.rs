@@ -55,4 +55,6 @@ pub use member::{Member, Reports, Work};
 pub use refusal::session_expired;
 pub use request::{EPOCH_WAIT_MS, has_reached, target};
 pub use state::{MAX_PENDING, MAX_PENDING_BYTES, MAX_PENDING_PER_CHUNK, ReplicaCore};
-pub use types::{Answer, CopyReport, Input, NeighbourRequest, Now, ReadAsk, Sender, StoreView, Ticket, WaiterId};
+pub use types::{
+    Answer, CopyReport, Input, NeighbourRequest, Now, ReadAsk, RunsQuery, Sender, StoreView, Ticket, WaiterId,
+};

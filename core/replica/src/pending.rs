@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::{MutateRequest, Mutation};
-use dfs_common::{BlockIndex, ChunkId, ChunkVersion, CutEpoch, Error, HybridClock, Level, RequestId};
+use dfs_common::{BlockIndex, ChunkId, ChunkVersion, CutEpoch, Error, Generation, HybridClock, Level, RequestId};
 
 use super::types::{ReadAsk, StoreView, Ticket, WaiterId};
 
@@ -63,6 +63,7 @@ pub(super) struct Entry {
     pub(super) stamp: HybridClock,
     /// Counts at QUORUM only once it is stable (`rest`).
     pub(super) everywhere: bool,
+    pub(super) generation: Generation,
     pub(super) local: Local,
     pub(super) downstream: Downstream,
     pub(super) waiters: Vec<Waiter>,

@@ -10,13 +10,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
-use dfs_common::wire::storage::{MutateRequest, Mutation, RunsWanted, StorageResponse};
-use dfs_common::{BlockIndex, ChunkId, ChunkIndex, CutEpoch, DataId, Epoch, Error, Level, RequestId, SessionId};
+use dfs_common::wire::storage::{MutateRequest, Mutation, StorageResponse};
+use dfs_common::{ChunkId, ChunkIndex, CutEpoch, DataId, Epoch, Error, Level, RequestId, SessionId, VolumeId};
 
 use super::pending::Waiter;
 use super::refusal::Refusal;
 use super::state::{MAX_PENDING_PER_CHUNK, RangeJob, ReplicaCore};
-use super::types::{Answer, Now, StoreView, WaiterId};
+use super::types::{Answer, Now, RunsQuery, StoreView, WaiterId};
 
 /// Maximum number of removals of one range in flight: enough to keep the chain busy without filling
 /// it.
@@ -32,7 +32,7 @@ impl ReplicaCore {
         epoch: Epoch,
         waiter: WaiterId,
         (data_ids, from, cut): (&[DataId], ChunkIndex, CutEpoch),
-        session: SessionId,
+        (session, volume): (SessionId, VolumeId),
         store: &dyn StoreView,
     ) {
         let admitted = self
@@ -58,6 +58,7 @@ impl ReplicaCore {
             RangeJob {
                 waiter,
                 cut,
+                volume,
                 left: chunks.into_iter().collect(),
                 under_way: 0,
                 removed: 0,
@@ -87,7 +88,7 @@ impl ReplicaCore {
             let Some(chunk) = range.left.pop_front() else {
                 return;
             };
-            let cut = range.cut;
+            let (cut, volume) = (range.cut, range.volume);
             if !self.is_removed_by(cut, chunk, store) {
                 continue;
             }
@@ -114,6 +115,7 @@ impl ReplicaCore {
                 uncut_since: None,
                 cut,
                 mutation: Mutation::Remove,
+                volume,
             };
             self.stage_at_head(now, request, Bytes::new(), Waiter::Range(job), store);
         }
@@ -170,11 +172,11 @@ impl ReplicaCore {
         now: Now,
         epoch: Epoch,
         waiter: WaiterId,
-        (data, from, wanted): (DataId, (ChunkIndex, BlockIndex), RunsWanted),
+        query: RunsQuery,
         store: &dyn StoreView,
     ) {
         let admitted = self.admit_at_head(now, epoch);
-        let runs = admitted.map(|()| store.file_runs(self.chain, data, from, wanted));
+        let runs = admitted.and_then(|()| Ok(store.file_runs(self.chain, query).ok_or(Refusal::SnapshotGone)?));
         self.answer(
             waiter,
             runs.map(|runs| Answer::Response(StorageResponse::FileRuns(runs))),

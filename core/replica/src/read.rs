@@ -91,8 +91,10 @@ impl ReplicaCore {
         };
         self.admit_client(now, epoch)?;
         Self::check_session(read.session, store)?;
-        if store.cut(read.chunk) == CutEpoch::GONE {
-            return Err(Refusal::Removed(read.chunk).into());
+        match read.snapshot {
+            Some(slot) if store.snapshots().in_slot(slot).is_none() => return Err(Refusal::SnapshotGone.into()),
+            None if store.cut(read.chunk) == CutEpoch::GONE => return Err(Refusal::Removed(read.chunk).into()),
+            _ => {}
         }
         let level = read.level;
         match level {

@@ -71,6 +71,8 @@ pub(super) enum Refusal {
     Removed(ChunkId),
     #[error("only the metadata group may mark a file as removed")]
     RemovalByClient,
+    #[error("the snapshot has been removed")]
+    SnapshotGone,
     #[error(
         "chunk {chunk} has seen truncation epoch {cut}, and the request comes from {asked}: read the file's \
          attributes again"
@@ -146,7 +148,7 @@ impl Reason for Refusal {
             Self::TooFewToWrite { .. } | Self::TooFewToRead { .. } => ErrorCode::TooFewReplicas,
             Self::Behind { .. } => ErrorCode::Behind,
             Self::UnsyncedLost { .. } => ErrorCode::UnsyncedLost,
-            Self::Removed(_) => ErrorCode::StaleInode,
+            Self::Removed(_) | Self::SnapshotGone => ErrorCode::StaleInode,
             Self::RemovalByClient => ErrorCode::BadMessage,
             Self::StaleCut { .. } => ErrorCode::StaleCut,
             Self::BlockChanged { .. } | Self::CutMeanwhile { .. } => ErrorCode::ConditionFailed,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{ChainId, Epoch, StorageId};
 
-use super::types::{Input, NeighbourRequest, ReadAsk, Sender, WaiterId};
+use super::types::{Input, NeighbourRequest, ReadAsk, RunsQuery, Sender, WaiterId};
 
 /// How long a request waits for a routing table with which its member [`has_reached`] its epoch.
 /// After that the member gets the request all the same, and refuses it.
@@ -38,6 +38,9 @@ pub const fn target(request: &StorageRequest) -> Option<(ChainId, Epoch)> {
         | StorageRequest::Observe(_)
         | StorageRequest::ListChunks { .. }
         | StorageRequest::Present(_)
+        | StorageRequest::Snapshots(_)
+        | StorageRequest::SnapshotSpace
+        | StorageRequest::Written(_)
         | StorageRequest::NodeStatus => None,
     }
 }
@@ -54,6 +57,7 @@ impl ReadAsk {
                 level,
                 not_before,
                 session,
+                snapshot,
                 ..
             } => Some(Self {
                 chunk,
@@ -62,6 +66,7 @@ impl ReadAsk {
                 level,
                 not_before,
                 session,
+                snapshot,
             }),
             _ => None,
         }
@@ -103,6 +108,7 @@ impl Input {
                 from,
                 cut,
                 session,
+                volume,
                 ..
             } => Self::RemoveRange {
                 epoch,
@@ -111,6 +117,7 @@ impl Input {
                 from,
                 cut,
                 session,
+                volume,
             },
             StorageRequest::FileEnd { data, from, .. } => Self::FileEnd {
                 epoch,
@@ -118,12 +125,21 @@ impl Input {
                 data,
                 from,
             },
-            StorageRequest::FileRuns { data, from, wanted, .. } => Self::FileRuns {
-                epoch,
-                waiter,
+            StorageRequest::FileRuns {
                 data,
                 from,
                 wanted,
+                snapshot,
+                ..
+            } => Self::FileRuns {
+                epoch,
+                waiter,
+                query: RunsQuery {
+                    data,
+                    from,
+                    wanted,
+                    snapshot,
+                },
             },
             request => Self::Neighbour {
                 sender: Sender {
@@ -166,6 +182,9 @@ impl NeighbourRequest {
             | StorageRequest::Observe(_)
             | StorageRequest::ListChunks { .. }
             | StorageRequest::Present(_)
+            | StorageRequest::Snapshots(_)
+            | StorageRequest::SnapshotSpace
+            | StorageRequest::Written(_)
             | StorageRequest::NodeStatus => return None,
         })
     }

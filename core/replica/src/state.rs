@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use dfs_common::wire::storage::{ForwardRequest, StorageResponse};
-use dfs_common::{ChainId, ChainInfo, ChunkId, ChunkVersion, CutEpoch, Epoch, Error, Level, Rest, StorageId};
+use dfs_common::{ChainId, ChainInfo, ChunkId, ChunkVersion, CutEpoch, Epoch, Error, Level, Rest, StorageId, VolumeId};
 
 use super::effect::Effect;
 use super::intake::Intake;
@@ -116,6 +116,7 @@ pub(super) struct SyncJob {
 pub(super) struct RangeJob {
     pub(super) waiter: WaiterId,
     pub(super) cut: CutEpoch,
+    pub(super) volume: VolumeId,
     pub(super) left: VecDeque<ChunkId>,
     pub(super) under_way: usize,
     pub(super) removed: u64,

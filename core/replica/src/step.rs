@@ -43,20 +43,15 @@ impl ReplicaCore {
                 from,
                 cut,
                 session,
-            } => self.remove_range(now, epoch, waiter, (&data_ids, from, cut), session, store),
+                volume,
+            } => self.remove_range(now, epoch, waiter, (&data_ids, from, cut), (session, volume), store),
             Input::FileEnd {
                 epoch,
                 waiter,
                 data,
                 from,
             } => self.file_end(now, epoch, waiter, data, from, store),
-            Input::FileRuns {
-                epoch,
-                waiter,
-                data,
-                from,
-                wanted,
-            } => self.file_runs(now, epoch, waiter, (data, from, wanted), store),
+            Input::FileRuns { epoch, waiter, query } => self.file_runs(now, epoch, waiter, query, store),
             Input::Neighbour { sender, request } => self.neighbour(now, sender, request, store),
             Input::Applied { ticket, result }
             | Input::Synced { ticket, result }
@@ -214,8 +209,8 @@ mod tests {
             None
         }
 
-        fn file_runs(&self, _: ChainId, _: DataId, _: (ChunkIndex, BlockIndex), _: RunsWanted) -> FileRuns {
-            FileRuns::default()
+        fn file_runs(&self, _: ChainId, _: crate::RunsQuery) -> Option<FileRuns> {
+            None
         }
 
         fn chunks_of(&self, _: ChainId, _: DataId, _: ChunkIndex) -> Vec<ChunkId> {

@@ -1,11 +1,13 @@
 //! The interface between a replica and its shell: inputs, answers, and the replica's view of the
 //! clock and the store. `effect` has the other direction.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use dfs_common::wire::storage::{FileRuns, ForwardRequest, InstallPart, MutateRequest, RunsWanted, StorageResponse};
 use dfs_common::{
     BlockIndex, ChainId, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, Error, HybridClock,
-    Level, RequestId, SessionId, StorageId, Timestamp,
+    Level, LiveSnapshots, RequestId, SessionId, SnapshotSlot, StorageId, Timestamp, VolumeId,
 };
 
 /// Identifies a caller that waits for an answer. Only the shell knows which caller it is.
@@ -46,7 +48,8 @@ pub trait StoreView {
     /// The last chunk of the file, at or after `from`, that has data, and the offset in bytes at
     /// which its data ends.
     fn file_end(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Option<(ChunkIndex, u32)>;
-    fn file_runs(&self, chain: ChainId, data: DataId, from: (ChunkIndex, BlockIndex), wanted: RunsWanted) -> FileRuns;
+    /// `None`: the query names a snapshot that is gone.
+    fn file_runs(&self, chain: ChainId, query: RunsQuery) -> Option<FileRuns>;
     /// Tombstones included.
     fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId>;
     /// Every chunk of the chain with its version, tombstones included.
@@ -67,6 +70,10 @@ pub trait StoreView {
     /// ([`ReplicaCore::is_waited_for`](super::ReplicaCore::is_waited_for)).
     fn may_copy(&self) -> bool {
         true
+    }
+    /// The snapshots that this node has heard of.
+    fn snapshots(&self) -> Arc<LiveSnapshots> {
+        Arc::default()
     }
 }
 
@@ -112,6 +119,7 @@ pub enum Input {
         from: ChunkIndex,
         cut: CutEpoch,
         session: SessionId,
+        volume: VolumeId,
     },
     FileEnd {
         epoch: Epoch,
@@ -122,9 +130,7 @@ pub enum Input {
     FileRuns {
         epoch: Epoch,
         waiter: WaiterId,
-        data: DataId,
-        from: (ChunkIndex, BlockIndex),
-        wanted: RunsWanted,
+        query: RunsQuery,
     },
     /// A request from another member of the chain.
     Neighbour {
@@ -223,6 +229,16 @@ pub struct ReadAsk {
     /// For ONE: the newest version of the chunk that this client has seen.
     pub not_before: ChunkVersion,
     pub session: SessionId,
+    pub snapshot: Option<SnapshotSlot>,
+}
+
+/// Which blocks of a file a client asks about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RunsQuery {
+    pub data: DataId,
+    pub from: (ChunkIndex, BlockIndex),
+    pub wanted: RunsWanted,
+    pub snapshot: Option<SnapshotSlot>,
 }
 
 /// A chunk that was copied to a syncing member.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::{ForwardRequest, MutateRequest, Mutation, Origin, StorageRequest, StorageResponse};
-use dfs_common::{Backoff, ChunkId, ChunkVersion, CutEpoch, Error, ErrorCode, HybridClock, Level};
+use dfs_common::{Backoff, ChunkId, ChunkVersion, CutEpoch, Error, ErrorCode, Generation, HybridClock, Level};
 
 use super::effect::{Effect, Message, StoreWork, Then};
 use super::pending::{ChunkQueue, Downstream, Entry, Local, Waiter};
@@ -28,6 +28,7 @@ pub(super) struct Position {
     stamp: HybridClock,
     /// Counts at QUORUM only once it is stable (`rest`).
     everywhere: bool,
+    generation: Generation,
 }
 
 impl Position {
@@ -37,6 +38,7 @@ impl Position {
             version: forward.version,
             stamp: forward.stamp,
             everywhere: forward.everywhere,
+            generation: forward.generation,
         }
     }
 }
@@ -111,6 +113,7 @@ impl ReplicaCore {
             version: before.successor(epoch),
             stamp: queue.stamp(request.chunk, store).tick(now.wall),
             everywhere,
+            generation: store.snapshots().generation(request.volume),
         };
         self.stage(request, payload, place, waiter);
     }
@@ -121,6 +124,7 @@ impl ReplicaCore {
             version,
             stamp,
             everywhere,
+            generation,
         } = place;
         let chunk = request.chunk;
         request.epoch = self.epoch();
@@ -134,6 +138,7 @@ impl ReplicaCore {
             version,
             stamp,
             everywhere,
+            generation,
             local: Local::Staged,
             downstream: if standing == Standing::Held {
                 Downstream::Held
@@ -219,6 +224,11 @@ impl ReplicaCore {
             version,
             stamp: entry.stamp,
             everywhere: entry.everywhere,
+            generation: if planted::is(Bug::ForwardLacksGeneration) {
+                Generation::NONE
+            } else {
+                entry.generation
+            },
         });
         self.effects.push(Effect::Send(Message {
             payload: entry.payload.clone(),
@@ -265,6 +275,7 @@ impl ReplicaCore {
                 level: entry.request.level,
                 cut: entry.request.cut,
                 stamp: entry.stamp,
+                generation: entry.generation,
             },
             mutation: entry.request.mutation.clone(),
             payload: entry.payload.clone(),

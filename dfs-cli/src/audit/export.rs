@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use dfs_audit::export::{Header, Reader, line};
 use dfs_audit::{Checkpoint, Segment, witness};
+use dfs_client::AdminClient;
 use dfs_crypto::certificate::read_certificate;
 
 use super::show::segments;
@@ -139,4 +140,18 @@ pub(super) fn verify(path: &Path, ca: Option<&Path>, witnesses: &[PathBuf], end:
         output::line("the certificates are from the file itself; compare them with your cluster's: --ca ca.pem");
     }
     Ok(Code::Ok)
+}
+
+/// The head of an exported file, for a backup.
+pub(crate) async fn signed_header(loaded: &config::Loaded, client: &AdminClient) -> Outcome<String> {
+    Ok(checkpoint(loaded, client).await?.to_string())
+}
+
+/// Writes an exported file from what a backup has.
+pub(crate) fn write_restored(path: &Path, header: &str, segments: &[Vec<u8>]) -> anyhow::Result<()> {
+    let mut header = Reader::open(header.as_bytes())?.header().clone();
+    header.start = Segment::read(segments.first().context("the backup has no audit trail")?)?.start;
+    write(path, &header, segments)
+        .map(drop)
+        .with_context(|| path.display().to_string())
 }

@@ -9,6 +9,7 @@ mod show;
 mod signed;
 mod witness;
 
+pub(crate) use self::export::{signed_header, write_restored};
 use std::time::Duration;
 
 use dfs_common::wire::audit::AuditSettings;

@@ -476,6 +476,7 @@ pub(crate) mod tests {
             locked_out: [].into(),
             unconfirmed: Vec::new(),
             short_trail: None,
+            overdue: Vec::new(),
             late_feeds: std::collections::BTreeMap::new(),
             slow_links: Vec::new(),
         }

@@ -201,7 +201,10 @@ async fn shred_files(paths: &[PathBuf], cluster: &ClusterArgs) -> Outcome<Eviden
         if place.mount != first.mount {
             return Err(refused("is on another mount than the first file"));
         }
-        let found = cluster.attributes(place).await?;
+        let found = match place.inode()? {
+            inode if inode.snapshot().is_some() => cluster.client.attributes_of(inode).await?,
+            _ => cluster.attributes(place).await?,
+        };
         if found.file.is_none() {
             return Err(refused("is not a regular file"));
         }
@@ -218,7 +221,10 @@ async fn shred_files(paths: &[PathBuf], cluster: &ClusterArgs) -> Outcome<Eviden
             .await
             .map_err(Failure::plain)?;
         retiring.entry(volume).or_default().extend(versions);
-        std::fs::remove_file(path).with_context(|| format!("{} is shredded, but not removed", path.display()))?;
+        // A snapshot keeps the name.
+        if inode.snapshot().is_none() {
+            std::fs::remove_file(path).with_context(|| format!("{} is shredded, but not removed", path.display()))?;
+        }
     }
     let names = files
         .iter()

@@ -155,7 +155,10 @@ fn client_credentials(loaded: &Loaded) -> Outcome<Credentials> {
 /// Options for a client that can read the contents of files, not only their metadata. `what` is the
 /// part of its label after the host name.
 pub(crate) fn client_options(loaded: &Loaded, what: &str) -> Outcome<ClientOptions> {
-    let credentials = client_credentials(loaded)?;
+    options_with(loaded, client_credentials(loaded)?, what)
+}
+
+pub(crate) fn options_with(loaded: &Loaded, credentials: Credentials, what: &str) -> Outcome<ClientOptions> {
     let ring = Keyring::of_member(&loaded.config);
     let ring = ring.with_context(|| format!("keys in {}", loaded.config.credentials.display()))?;
     let label = format!("{}:{what}", host_name());

@@ -69,9 +69,11 @@ impl Client {
         handle: Option<FileHandleId>,
     ) -> Result<Attributes> {
         let mount = self.mount();
+        mount.session.check_writable([inode])?;
         let deadline = mount.deadline();
         let mut changed = None;
         if let Some(length) = length {
+            let _unpaused = mount.session.unpaused().await;
             changed = Some(self.set_length(caller, inode, length, handle, deadline).await?);
         }
         match changed {
@@ -86,6 +88,7 @@ impl Client {
             };
             return self.entry(caller, op).await;
         };
+        let _unpaused = mount.session.unpaused().await;
         let deferred = {
             let mut inner = file.inner.lock();
             let deferred = inner.defer(&set, mount.session.file_clock.now(), mount.now_ms());

@@ -83,6 +83,12 @@ impl Client {
 
     async fn write_from(&self, handle: FileHandleId, bytes: (u64, &Bytes), origin: Origin) -> Result<u32> {
         let handle = self.handle(handle).await?;
+        // A paused mount still serves callbacks, for which its kernel writes pages back.
+        // Their fsync waits instead.
+        let _unpaused = match origin {
+            Origin::Mapping => None,
+            _ => Some(self.mount().session.unpaused().await),
+        };
         let deadline = self.mount().deadline();
         self.mount().write(&handle, bytes, origin, deadline).await
     }
@@ -139,6 +145,7 @@ impl Client {
             return Ok(());
         }
         detached(async move {
+            let _unpaused = mount.session.unpaused().await;
             let _used = mount.using(&file);
             mount.grow_to(&file, caller, end, mount.deadline()).await
         })
@@ -156,6 +163,7 @@ impl Client {
         let file = Arc::clone(&handle.file);
         let range = offset..offset.saturating_add(bytes);
         detached(async move {
+            let _unpaused = mount.session.unpaused().await;
             let _used = mount.using(&file);
             mount.punch(&file, caller, range).await
         })

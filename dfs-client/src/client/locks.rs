@@ -25,6 +25,10 @@ impl Client {
     ) -> Result<()> {
         let id = handle;
         let handle = self.handle(id).await?;
+        // Nobody writes to a snapshot, so its readers need not wait for each other.
+        if handle.file.inode.snapshot().is_some() {
+            return Ok(());
+        }
         let owner = lock_owner(&handle, family, number);
         let wanted = FileLock {
             owner,

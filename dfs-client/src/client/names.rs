@@ -1,9 +1,10 @@
 //! The names of a directory: looks them up, makes them and removes them.
 
+use dfs_common::snapshot::may_list_snapshots;
 use dfs_common::wire::namespace::{
     Attributes, Caller, FileKind, NamespaceAnswer, NamespaceOp, NamespaceRead, NewKey, NewMode, RenameMode,
 };
-use dfs_common::{InodeId, Result, ValidName};
+use dfs_common::{ErrorCode, InodeId, Result, SnapshotSlot, ValidName};
 
 use super::Client;
 use crate::leader::mismatch;
@@ -22,7 +23,14 @@ impl Client {
     /// # }
     /// ```
     pub async fn lookup(&self, parent: InodeId, name: &ValidName) -> Result<Attributes> {
-        match self.ask(lookup_of(parent, name)).await? {
+        let answer = match self.ask(lookup_of(parent, name)).await {
+            Err(error) if error.code == ErrorCode::NotFound && may_list_snapshots(parent, name) => {
+                let inode = parent.in_snapshot(SnapshotSlot::LIST);
+                return self.attributes(inode).await;
+            }
+            answer => answer?,
+        };
+        match answer {
             NamespaceAnswer::Attributes(attributes) => Ok(self.found(parent, name, attributes)),
             _ => Err(mismatch()),
         }
@@ -34,6 +42,7 @@ impl Client {
         match self.mount().session.known(&lookup_of(parent, name))? {
             Ok(NamespaceAnswer::Attributes(attributes)) => Some(Ok(self.found(parent, name, attributes))),
             Ok(_) => None,
+            Err(_) if may_list_snapshots(parent, name) => None,
             Err(error) => Some(Err(error)),
         }
     }

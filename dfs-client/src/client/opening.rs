@@ -61,6 +61,9 @@ impl Client {
     pub async fn open(&self, inode: InodeId, mode: OpenMode) -> Result<(Attributes, FileHandleId, bool)> {
         let mount = self.mount();
         let deadline = mount.deadline();
+        if mode.write || mode.truncate {
+            mount.session.check_writable([inode])?;
+        }
         let (opening, mut attributes, mut keep) = start_opening(mount, (inode, mode), deadline).await?;
         let Some(file) = opening.file.clone() else {
             return Err(mismatch());
@@ -73,6 +76,7 @@ impl Client {
         // An empty file too: its times change, and other mounts may have sent data that they have
         // not committed yet.
         if mode.truncate {
+            let _unpaused = mount.session.unpaused().await;
             let (mount, file) = (Arc::clone(mount), Arc::clone(&file));
             attributes = detached(async move { mount.set_length(&file, SYSTEM, 0, deadline).await }).await?;
             keep = false;
@@ -153,6 +157,8 @@ impl Client {
         detached(async move {
             let op = NamespaceOp::CreateUnnamed { parent, mode, key };
             let mount = client.mount();
+            mount.session.check_writable([parent])?;
+            let _unpaused = mount.session.unpaused().await;
             let attributes = mount.session.create_unnamed(caller, op, mount.deadline()).await?;
             client.open_created(attributes, Made::New).await
         })

@@ -75,6 +75,7 @@ impl Client {
         // A copy, so that every fsync that is in progress reports the error.
         let mut reported = *handle.synced.lock();
         let outcome = detached(async move {
+            let _unpaused = mount.session.unpaused().await;
             let synced = mount.fsync(&file, what, mount.deadline()).await;
             mount.publish(&file).await;
             synced

@@ -328,4 +328,20 @@ impl Buffers for Mount {
         let mount = Arc::clone(self);
         tokio::spawn(async move { mount.return_write_lease(run, recall).await });
     }
+
+    async fn settle(self: &Arc<Self>, deadline: Instant) -> bool {
+        let synced = self.make_durable(deadline).await;
+        let open: Vec<_> = self.files.lock().open.values().cloned().collect();
+        let growing: Vec<InodeId> = open
+            .iter()
+            .filter(|file| file.inner.lock().growing().is_some())
+            .map(|file| file.inode)
+            .collect();
+        let has_ended = self.end_growth(&growing, deadline).await;
+        let outcome = synced.and(self.session.wait_reported(deadline).await);
+        outcome
+            .inspect_err(|error| tracing::warn!("a snapshot cannot have this mount's writes: {error}"))
+            .is_ok()
+            && has_ended
+    }
 }

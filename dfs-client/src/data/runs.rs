@@ -259,7 +259,7 @@ impl Mount {
             .mutate(
                 chain,
                 (file.inode, chunk),
-                (file.session, cut),
+                (file.session, cut, file.volume),
                 how,
                 &mutation,
                 Bytes::from(sealed),

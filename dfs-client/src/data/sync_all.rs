@@ -194,17 +194,7 @@ impl Mount {
     /// returned once.
     pub(crate) fn sync_all(self: &Arc<Self>, deadline: Instant) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let mut outcome = Ok(());
-            for file in self.busy_files() {
-                let sent = async {
-                    self.drain(&file, deadline).await?;
-                    self.commit(&file, CommitReason::Passing, None, deadline).await
-                };
-                outcome = outcome.and(sent.await.map(|_| ()));
-            }
-            outcome = outcome.and(self.session.wait_reported(deadline).await);
-            let due = self.background.lock().due(self.now_ms(), 0);
-            outcome.and(self.sync_due(due, deadline).await)?;
+            self.make_durable(deadline).await?;
             // Only one error is returned, and the next sync returns the next one.
             if let Some(refused) = self.session.unreported_since_sync() {
                 return Err(refused);
@@ -216,5 +206,24 @@ impl Mount {
                 None => self.background.lock().lost.take().map_or(Ok(()), Err),
             }
         })
+    }
+
+    /// Like [`Mount::sync_all`], but it leaves earlier errors to whoever they concern.
+    pub(super) async fn make_durable(self: &Arc<Self>, deadline: Instant) -> Result<()> {
+        let files = self.busy_files();
+        for file in &files {
+            self.kick(file, 0);
+        }
+        let mut outcome = Ok(());
+        for file in files {
+            let sent = async {
+                self.drain(&file, deadline).await?;
+                self.commit(&file, CommitReason::Passing, None, deadline).await
+            };
+            outcome = outcome.and(sent.await.map(|_| ()));
+        }
+        outcome = outcome.and(self.session.wait_reported(deadline).await);
+        let due = self.background.lock().due(self.now_ms(), 0);
+        outcome.and(self.sync_due(due, deadline).await)
     }
 }

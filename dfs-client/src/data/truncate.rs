@@ -516,7 +516,7 @@ impl Mount {
         deadline: Instant,
     ) -> Result<()> {
         loop {
-            let (level, whose) = (file.write_level, (file.session, cut));
+            let (level, whose) = (file.write_level, (file.session, cut, file.volume));
             let removed = self
                 .chunks
                 .remove_range(chain, level, (file.inode, file.data), from, whose, deadline);
@@ -629,7 +629,7 @@ impl Mount {
             .mutate(
                 chain,
                 (file.inode, chunk),
-                (file.session, cut),
+                (file.session, cut, file.volume),
                 how,
                 mutation,
                 payload,

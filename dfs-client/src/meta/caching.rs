@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
+use dfs_common::snapshot::may_list_snapshots;
 use dfs_common::wire::lease::{RecallQuestion, Recalls};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
@@ -138,6 +139,9 @@ impl Session {
 
     /// The same for the absence of a name.
     pub(crate) fn vouches_for_absence_ms(&self, (parent, name): Place<'_>) -> u64 {
+        if may_list_snapshots(parent, name) {
+            return 0;
+        }
         let lookup = NamespaceRead::Lookup {
             parent,
             name: name.clone(),
@@ -269,6 +273,7 @@ impl Session {
             None => {}
         }
         self.begin_returns(buffers, session, &recalls);
+        self.follow_pause(buffers, session, &recalls);
         // The next request tells the leader that these changes have arrived.
         let reported = async {
             if holds.is_some() && !recalls.renews_holds {

@@ -13,6 +13,7 @@ mod holding;
 mod leases;
 mod name_cache;
 mod opens;
+mod pause;
 mod reason;
 pub(crate) mod refusals;
 mod requests;

@@ -28,6 +28,7 @@ use tokio::time::Instant;
 use super::ahead::Ahead;
 use super::leases::Leases;
 use super::opens::OpenSet;
+use super::pause::Pause;
 use super::reason::Reason;
 use super::refusals::ReportedUpTo;
 use crate::clock::FileClock;
@@ -67,6 +68,7 @@ pub(crate) struct Session {
     /// Held by a report, and by creations of files without a name; see [`Session::create_unnamed`].
     reports: RwLock<()>,
     pub(super) leases: Leases,
+    pub(super) pause: Pause,
     /// Orders answers against recalls and the changes of this mount.
     pub(super) events: Sequence,
     /// Always locked before `Leases::inner`.
@@ -129,6 +131,7 @@ impl Session {
             reporting: watch::Sender::new(false),
             reports: RwLock::default(),
             leases: Leases::new(&events),
+            pause: Pause::default(),
             events,
             prefetcher: Mutex::default(),
             heard: watch::Sender::new(0),

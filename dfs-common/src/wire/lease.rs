@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::callback::Callback;
 use super::change::{ChangeAnswer, ChangeRequest};
 use super::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
+use super::snapshots::PauseId;
 use crate::error::Error;
 use crate::id::{HoldEpoch, InodeId, SessionId};
 
@@ -68,6 +69,7 @@ pub const WRITE_LEASES_TOGETHER: usize = 1 << 12;
 /// Inodes that the session may not cache any longer. If `run` is not the session's own, that is
 /// every inode, and the session starts again in this run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Recalls {
     pub run: LeaseRun,
     pub inodes: Vec<InodeId>,
@@ -86,6 +88,10 @@ pub struct Recalls {
     pub kept: bool,
     /// No other mount is connected at present.
     pub alone: bool,
+    /// The session must pause for a snapshot, until an answer no longer says so.
+    pub pause: Option<PauseId>,
+    /// The cluster is a standby, and the session may change nothing.
+    pub is_read_only: bool,
 }
 
 /// Tells the grants of write leases apart, so that a late copy of a return ends no later lease.

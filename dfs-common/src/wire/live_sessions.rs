@@ -1,12 +1,14 @@
 //! Whom a storage node serves.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::members::{Addresses, Revoked};
 use crate::access::AccessKey;
 use crate::id::SessionId;
+use crate::snapshot::LiveSnapshots;
 
 /// The sessions that may read and write. Session numbers are never reused, so a session that is
 /// below `next` and not in `live` has ended.
@@ -20,6 +22,7 @@ pub struct LiveSessions {
     pub revoked: Revoked,
     /// Key servers that have moved.
     pub key_servers: Addresses,
+    pub snapshots: Arc<LiveSnapshots>,
 }
 
 impl LiveSessions {
@@ -34,7 +37,7 @@ impl LiveSessions {
     #[must_use]
     pub fn mark(&self) -> u64 {
         let epoch = self.access.map(|access| access.epoch.0);
-        let numbers = epoch.into_iter().chain([self.next.0]);
+        let numbers = epoch.into_iter().chain([self.next.0, self.snapshots.revision]);
         numbers
             .chain(self.live.iter().map(|session| session.0))
             .chain(self.revoked.values().map(|issue| issue.0.into()))

@@ -24,6 +24,7 @@ use super::namespace::{NamespaceAnswer, NamespaceChange, NamespaceRead};
 use super::observe;
 pub use super::once::{Once, UpdateId};
 use super::routing::RoutingUpdate;
+use super::snapshots::{Paused, SnapshotAnswer, SnapshotQuery};
 pub use super::status::*;
 use super::trash::TrashEntry;
 pub use super::update::{AllowanceRequest, NodeAction, Update};
@@ -217,6 +218,8 @@ pub enum MetaRequest {
         unread: Vec<Unread>,
         token: Option<String>,
     },
+    Snapshots(SnapshotQuery),
+    Paused(Paused),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -338,6 +341,7 @@ pub enum MetaResponse {
     FileEvents(EventPage),
     Feeds(Feeds),
     Usage(UsagePage),
+    Snapshots(SnapshotAnswer),
 }
 
 impl MetaResponse {

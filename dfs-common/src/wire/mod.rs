@@ -30,6 +30,7 @@ pub mod namespace;
 pub mod observe;
 mod once;
 pub mod routing;
+pub mod snapshots;
 mod status;
 pub mod storage;
 pub mod trash;
@@ -44,7 +45,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 31;
+pub const PROTOCOL_VERSION: u32 = 32;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

@@ -607,6 +607,27 @@ impl NamespaceRead {
         }
     }
 
+    /// The same question about another inode.
+    #[must_use]
+    pub fn about(&self, other: InodeId) -> Self {
+        let mut read = self.clone();
+        let (Self::Lookup { parent: inode, .. }
+        | Self::GetAttributes { inode }
+        | Self::ReadLink { inode }
+        | Self::ReadDirectory { inode, .. }
+        | Self::ReadNames { inode, .. }
+        | Self::ReadEntries { inode, .. }
+        | Self::Parent { inode }
+        | Self::GetXattr { inode, .. }
+        | Self::ListXattr { inode }
+        | Self::TestLock { inode, .. }
+        | Self::Locks { inode }
+        | Self::StatFs { inode }
+        | Self::Access { inode, .. }) = &mut read;
+        *inode = other;
+        read
+    }
+
     /// Whether the answer may have many entries.
     #[must_use]
     pub const fn is_long(&self) -> bool {

@@ -83,6 +83,8 @@ pub struct ClusterStatus {
     pub unconfirmed: Vec<Problem>,
     /// Set if the audit trail reaches back less far than it should.
     pub short_trail: Option<ShortTrail>,
+    /// Snapshots and backups that should have been made or restored by now.
+    pub overdue: Vec<super::snapshots::Overdue>,
     /// The feeds that are too far behind.
     pub late_feeds: BTreeMap<super::feed::FeedName, super::feed::FeedStatus>,
     /// Servers and mounts that are farther from a server than dfs supports; at most

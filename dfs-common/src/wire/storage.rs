@@ -1,16 +1,21 @@
 //! Messages of the storage service: from clients to replicas, between neighbouring replicas, and
 //! from the metadata group when it removes data.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
+use super::snapshots::{SnapshotSpace, WrittenQuery};
 use crate::access::Capability;
 use crate::cut::CutEpoch;
 use crate::error::Error;
-use crate::id::{BlockIndex, ChainId, ChunkId, ChunkIndex, DataId, Epoch, RequestId, SessionId, StorageId};
+use crate::id::{BlockIndex, ChainId, ChunkId, ChunkIndex, DataId, Epoch, RequestId, SessionId, SnapshotId, StorageId};
 use crate::level::Level;
+use crate::snapshot::{Generation, LiveSnapshots, SnapshotSlot};
 use crate::time::Timestamp;
 use crate::units::MAX_CHUNK_BLOCKS;
 use crate::version::{ChunkVector, ChunkVersion, HybridClock};
+use crate::volume::VolumeId;
 
 /// What a mutation does to its chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +73,8 @@ pub struct MutateRequest {
     /// unchanged.
     pub cut: CutEpoch,
     pub mutation: Mutation,
+    /// The file's volume, whose snapshots must keep what the mutation replaces.
+    pub volume: VolumeId,
 }
 
 /// One hop down the chain. The head has decided on the mutation; the other members only apply it.
@@ -83,6 +90,7 @@ pub struct ForwardRequest {
     /// Other processes may still believe that the chain rests, so this mutation counts at QUORUM
     /// only once every member has it.
     pub everywhere: bool,
+    pub generation: Generation,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,6 +110,8 @@ pub enum StorageRequest {
         /// The session that reads. If it has been evicted, the read is refused with
         /// `SessionExpired`.
         session: SessionId,
+        /// Reads the blocks as they were at this snapshot.
+        snapshot: Option<SnapshotSlot>,
     },
     /// Makes everything that this chain has acknowledged durable on as many replicas as the level
     /// requires. The caller's writes were acknowledged from epoch `since` on, at level `written` or
@@ -125,6 +135,7 @@ pub enum StorageRequest {
         from: ChunkIndex,
         cut: CutEpoch,
         session: SessionId,
+        volume: VolumeId,
     },
     /// Where the data at or after chunk `from` ends on this chain. The head answers,
     /// because it has every acknowledged write, and waits until its successor has the same data.
@@ -141,6 +152,7 @@ pub enum StorageRequest {
         data: DataId,
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
+        snapshot: Option<SnapshotSlot>,
     },
 
     // Replica to its successor.
@@ -192,6 +204,8 @@ pub enum StorageRequest {
         chunk: ChunkId,
         first: BlockIndex,
         blocks: u32,
+        /// The blocks of this mutation, also if only snapshots have them. `None`: the present ones.
+        written_by: Option<ChunkVersion>,
     },
 
     /// Everything about a chunk except its data, as this node has it, whatever its state in the
@@ -220,6 +234,12 @@ pub enum StorageRequest {
     Present(Vec<Capability>),
     /// For administrators.
     Observe(super::observe::Question),
+    /// From the metadata leader, which cannot wait for a heartbeat. The node then syncs its store.
+    Snapshots(Arc<LiveSnapshots>),
+    /// For administrators: what snapshots hold on the chains that the node heads.
+    SnapshotSpace,
+    /// For administrators.
+    Written(WrittenQuery),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -229,6 +249,8 @@ pub struct InstallPart {
     /// Last part: the staged copy replaces the chunk. On disk it is ordered after the data that it
     /// replaces.
     pub done: bool,
+    /// The pin that keeps these runs. `None`: they are the present blocks.
+    pub pin: Option<SnapshotId>,
     pub runs: Vec<BlockRun>,
     /// Only with `done`.
     pub memory: ChunkMemory,
@@ -248,6 +270,16 @@ pub struct ChunkMemory {
     pub stamp: HybridClock,
     /// The last mutations, oldest first, to recognise retries.
     pub requests: Vec<Remembered>,
+    /// The oldest first.
+    pub pins: Vec<PinMark>,
+}
+
+/// The first mutation of a chunk in a generation. Snapshots up to that generation's show the chunk
+/// as it was before this version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PinMark {
+    pub generation: Generation,
+    pub version: ChunkVersion,
 }
 
 /// Origin of a mutation: what a store records about it in addition to its effect.
@@ -259,6 +291,7 @@ pub struct Origin {
     /// unchanged.
     pub cut: CutEpoch,
     pub stamp: HybridClock,
+    pub generation: Generation,
 }
 
 /// A mutation that a chunk remembers.
@@ -356,6 +389,8 @@ pub enum RunsWanted {
     First,
     /// Only the total number of blocks, without runs.
     Count,
+    /// Like `First`, for the blocks that were written or removed since this earlier snapshot.
+    ChangedSince(SnapshotSlot),
 }
 
 /// Consecutive blocks of one chunk.
@@ -441,6 +476,11 @@ pub enum StorageResponse {
     Failed(Error),
     Presented,
     Observed(super::observe::Answer),
+    SnapshotSpace(SnapshotSpace),
+    Written {
+        data: Vec<DataId>,
+        next: Option<ChunkId>,
+    },
 }
 
 /// Progress and findings of a node's scrub.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::audit::AuditSettings;
 use super::feed::FeedChange;
 use super::keys::KeyEvent;
+use super::snapshots::{NewSnapshots, SnapshotChange, Unpaused};
 use crate::chain::MetaPlace;
 use crate::conflict::{ConflictId, Resolution};
 use crate::health::HealthCode;
@@ -94,6 +95,8 @@ pub enum Update {
 
     // Administrators.
     ChangeFeed(FeedChange),
+    CreateSnapshots(NewSnapshots, Unpaused),
+    ChangeSnapshots(SnapshotChange),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

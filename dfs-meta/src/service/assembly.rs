@@ -30,6 +30,7 @@ use super::tasks::expire::Expire;
 use super::tasks::health::WatchHealth;
 use super::tasks::nodes::{Grow, Retire};
 use super::tasks::purge::Purge;
+use super::tasks::snapshots::Snapshots;
 use super::tasks::trash::EmptyTrash;
 
 /// The parts from which [`assemble`] builds the service.
@@ -64,6 +65,7 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         routes: super::cluster::routes::Routes::default(),
         credentials: parts.credentials,
         caching: Caching::new(),
+        snapshot_turn: tokio::sync::Mutex::new(()),
         silences: Silences::default(),
         lock_waits: Mutex::default(),
         lock_queue: Mutex::default(),
@@ -83,6 +85,7 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
     tasks::spawn(tasks, Access, &shared, shutdown);
     tasks::spawn(tasks, Purge, &shared, shutdown);
     tasks::spawn(tasks, EmptyTrash, &shared, shutdown);
+    tasks::spawn(tasks, Snapshots::default(), &shared, shutdown);
     tasks::spawn(tasks, Refusals, &shared, shutdown);
     tasks::spawn(tasks, RecordOpens, &shared, shutdown);
     tasks::spawn(tasks, Checkpoints, &shared, shutdown);

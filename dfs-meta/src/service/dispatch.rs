@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::audit::AuditRequest;
+
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::{ErrorCode, MetaId, NodeName, Result, RoutingVersion};
 use dfs_namespace::state::Paths;
 use tracing::warn;
 
 use super::access::authorize::authorize;
-use super::access::tokens;
 use super::access::{certificates, keys, users};
+use super::access::{standby, tokens};
 use super::ask::Ask;
 use super::audit::trail;
 use super::cluster::{chains, health, status};
-use super::files::{conflicts, events, namespace, sessions};
+use super::files::{conflicts, events, namespace, sessions, snapshots};
 use super::files::{trash, volumes};
 use super::grants::{existing, held_changes, holds};
 use super::shared::{Shared, not_leader};
@@ -100,6 +101,7 @@ fn redirect(shared: &Shared) -> MetaResponse {
 
 /// Answers what only the leader may answer. Each kind of request has a function of its own.
 async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: Duration) -> Result<MetaResponse> {
+    standby::check(shared, peer, &request)?;
     let wait = |wait_ms: u32| Duration::from_millis(u64::from(wait_ms)).min(time);
     match request {
         MetaRequest::Update(update) => updates::answer(shared, peer, update, time).await,
@@ -117,7 +119,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::AllowInodes(request) => holds::allow_inodes(shared, request, time).await,
         MetaRequest::ReservedCapability(hold) => users::reserved_capability(shared, hold).await,
         MetaRequest::AwaitedLock(awaited) => namespace::awaited_lock(shared, &awaited, time).await,
-        MetaRequest::Recalls(question) => shared.recalls(question, time).await.map(MetaResponse::Recalls),
+        MetaRequest::Recalls(question) => standby::recalls(shared, peer, question, time).await,
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
         MetaRequest::CallBack(request) => shared.call_back(request, time).await.map(MetaResponse::CalledBack),
         MetaRequest::CallbackDone(done) => shared.callback_done(&done).map(|()| MetaResponse::Administered),
@@ -163,6 +165,10 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             events::read(shared, (peer, token.as_deref()), query, (wait(wait_ms), time)).await
         }
         MetaRequest::Feeds => events::feeds(shared).await,
+        MetaRequest::Snapshots(query) => snapshots::answer(shared, query).await,
+        MetaRequest::Paused(paused) => shared
+            .leases(|table, _| table.note_paused(paused))
+            .map(|()| MetaResponse::Administered),
         MetaRequest::Usage { unread, token } => events::usage(shared, (peer, token.as_deref()), unread).await,
         // Every server answers these, whether it leads or not; see `answer`.
         MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {

@@ -258,6 +258,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
 }
 
 impl Term {
+    #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     fn answer(&mut self, shared: &Shared, routing: &Arc<RoutingTable>, ask: Ask) {
         let now = shared.clock.now();
         // A closed reply channel means that the caller has gone, which is harmless.
@@ -325,6 +326,12 @@ impl Term {
             }
             Ask::Openers(files, reply) => {
                 let _ = reply.send(files.iter().map(|&file| self.leader.sessions.openers(file)).collect());
+            }
+            Ask::Listed(since, reply) => {
+                if self.list_sessions(shared).is_ok() {
+                    let serving = self.leader.leases.may_serve(now, routing);
+                    let _ = reply.send(self.leader.fence.confirmations(since, &serving));
+                }
             }
             Ask::Fenced(since, reply) => {
                 if self.list_sessions(shared).is_err() {

@@ -78,6 +78,8 @@ pub(super) struct Shared {
     /// Where this server has `meta.key`.
     pub(super) credentials: Option<std::path::PathBuf>,
     pub(super) caching: Caching,
+    /// One pause at a time.
+    pub(super) snapshot_turn: tokio::sync::Mutex<()>,
     pub(super) silences: Silences,
     pub(super) denials: Denials,
     pub(super) opens: Opens,
@@ -117,7 +119,7 @@ impl Shared {
     }
 
     pub(super) fn notices(&self) -> Result<Notices> {
-        let (_, _, epoch) = self.state.sessions_version();
+        let (_, _, epoch, _) = self.state.sessions_version();
         let mut known = self.notices.lock();
         if let Some((_, notices)) = known.as_ref().filter(|(of, _)| *of == epoch) {
             return Ok(notices.clone());

@@ -11,7 +11,7 @@ use tracing::info;
 
 use super::access::{certificates, tokens, users};
 use super::cluster::{chains, servers};
-use super::files::{conflicts, sessions, trash, volumes};
+use super::files::{conflicts, sessions, snapshots, trash, volumes};
 use super::requester::Requester;
 use super::shared::Shared;
 
@@ -59,6 +59,8 @@ pub(super) async fn answer(
         // It comes every second from each feed, so it is not logged.
         Update::ChangeFeed(change) => return shared.administer(by.once(CommandKind::ChangeFeed(change)), time).await,
         Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
+        Update::CreateSnapshots(new, unpaused) => return snapshots::create(shared, by, new, unpaused).await,
+        Update::ChangeSnapshots(change) => CommandKind::ChangeSnapshots(change),
     };
     info!(%peer, ?command, "an administrator's command");
     shared.administer(by.once(command), time).await

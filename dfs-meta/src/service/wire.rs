@@ -56,6 +56,7 @@ impl Service for Requests {
             | MetaRequest::Hold(_)
             | MetaRequest::FileEvents { .. }
             | MetaRequest::Usage { .. }
+            | MetaRequest::Snapshots(_)
             | MetaRequest::Audit(_) => 1,
             _ => 0,
         };
@@ -83,6 +84,7 @@ impl Service for Requests {
             | MetaRequest::Opens { .. }
             | MetaRequest::FileEvents { .. }
             | MetaRequest::Usage { .. }
+            | MetaRequest::Snapshots(_)
             | MetaRequest::Report { .. }
             | MetaRequest::Consensus { .. } => (Class::Short, 0),
             _ => (Class::Upkeep, 0),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::StorageResponse;
-use dfs_common::{ChainId, Result, SessionId, StorageId};
+use dfs_common::{ChainId, LiveSnapshots, Result, SessionId, StorageId};
 use dfs_replica::{Effect, Input, Message, Now, Report, StoreWork, Then};
 
 use super::chain::Chain;
@@ -43,6 +43,10 @@ impl<S: Shell> Surroundings for Around<'_, S> {
 
     fn may_copy(&self) -> bool {
         self.shell.may_copy()
+    }
+
+    fn snapshots(&self) -> Arc<LiveSnapshots> {
+        self.driver.sessions.snapshots()
     }
 }
 

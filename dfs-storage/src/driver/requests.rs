@@ -73,7 +73,7 @@ impl<C> Driver<C> {
 
     /// Reads the blocks of a read that the member has admitted. May wait for the disk.
     pub fn fetch(&self, shell: &impl Shell, read: Read) -> Result<Fetched> {
-        read.fetch(&self.store)
+        read.fetch(&self.store, &self.sessions.snapshots())
             .map_err(Error::from)
             .inspect_err(|error| note_damage(shell, read.ask.chunk, error))
     }

@@ -5,8 +5,10 @@
 //! to a heartbeat contains the list of live sessions whenever the node's own list differs. So the
 //! node has a list before it has its first lease, and its next heartbeat confirms the new one.
 
+use std::sync::Arc;
+
 use dfs_common::wire::meta::LiveSessions;
-use dfs_common::{AccessKey, SessionId};
+use dfs_common::{AccessKey, LiveSnapshots, SessionId};
 use parking_lot::RwLock;
 
 /// See the module. `None` until the first list arrives: no session is admitted.
@@ -47,11 +49,28 @@ impl Sessions {
                     next: newer.next,
                     key_servers: newer.key_servers,
                     live: newer.live.into_iter().filter(|&live| older.admits(live)).collect(),
+                    snapshots: newest_snapshots(&newer.snapshots, &older.snapshots),
                 }
             }
         };
         *known = Some(merged);
         *known != before
+    }
+
+    /// Takes a list of snapshots that the leader sends between two heartbeats. `false`: the node has
+    /// not had its first heartbeat answered.
+    pub(crate) fn learn_snapshots(&self, snapshots: &Arc<LiveSnapshots>) -> bool {
+        let mut known = self.0.write();
+        let Some(list) = known.as_mut() else { return false };
+        list.snapshots = newest_snapshots(&list.snapshots, snapshots);
+        true
+    }
+
+    pub(crate) fn snapshots(&self) -> Arc<LiveSnapshots> {
+        self.0
+            .read()
+            .as_ref()
+            .map_or_else(Arc::default, |list| Arc::clone(&list.snapshots))
     }
 
     /// The key of users' capabilities, if the cluster has users.
@@ -70,6 +89,10 @@ fn newest_key(one: Option<AccessKey>, other: Option<AccessKey>) -> Option<Access
     [one, other].into_iter().flatten().max_by_key(|key| key.epoch)
 }
 
+fn newest_snapshots(one: &Arc<LiveSnapshots>, other: &Arc<LiveSnapshots>) -> Arc<LiveSnapshots> {
+    Arc::clone(std::cmp::max_by_key(one, other, |list| list.revision))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -81,6 +104,7 @@ mod tests {
             access: None,
             revoked: std::collections::BTreeMap::new(),
             key_servers: [].into(),
+            snapshots: std::sync::Arc::default(),
         }
     }
 

@@ -12,7 +12,10 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use dfs_common::wire::storage::StorageRequest;
-use dfs_common::{AccessKey, Capability, ChainTableId, CutEpoch, DataId, ErrorCode, Reason, Result, SessionId, UserId};
+use dfs_common::{
+    AccessKey, Capability, ChainTableId, CutEpoch, DataId, ErrorCode, Reason, Result, SessionId, SnapshotSlot, UserId,
+    VolumeId,
+};
 use lru::LruCache;
 use parking_lot::Mutex;
 
@@ -52,8 +55,10 @@ impl Reason for CapabilityError {
     }
 }
 
+type OfData = BTreeMap<(SessionId, Option<SnapshotSlot>), Capability>;
+
 struct Known {
-    files: LruCache<(UserId, DataId), BTreeMap<SessionId, Capability>>,
+    files: LruCache<(UserId, DataId), OfData>,
     /// Those that cover several data ids, the newest first.
     reserved: LruCache<UserId, Vec<Capability>>,
 }
@@ -80,7 +85,7 @@ impl std::fmt::Debug for Capabilities {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Use {
     /// A write to part of a block needs this too, to read the rest of the block.
-    Read,
+    Read(Option<SnapshotSlot>),
     /// Under this truncation epoch.
     Write(CutEpoch),
 }
@@ -100,14 +105,18 @@ fn needs(request: &StorageRequest) -> Needs<'_> {
             Use::Write(request.cut),
             Some(request.id.session),
         ),
-        StorageRequest::Read { chunk, session, .. } => {
-            Needs::DataIds(std::slice::from_ref(&chunk.data), Use::Read, Some(*session))
-        }
+        StorageRequest::Read {
+            chunk,
+            session,
+            snapshot,
+            ..
+        } => Needs::DataIds(std::slice::from_ref(&chunk.data), Use::Read(*snapshot), Some(*session)),
         StorageRequest::RemoveRange {
             data_ids, cut, session, ..
         } if *cut != CutEpoch::GONE => Needs::DataIds(data_ids, Use::Write(*cut), Some(*session)),
-        StorageRequest::FileEnd { data, .. } | StorageRequest::FileRuns { data, .. } => {
-            Needs::DataIds(std::slice::from_ref(data), Use::Read, None)
+        StorageRequest::FileEnd { data, .. } => Needs::DataIds(std::slice::from_ref(data), Use::Read(None), None),
+        StorageRequest::FileRuns { data, snapshot, .. } => {
+            Needs::DataIds(std::slice::from_ref(data), Use::Read(*snapshot), None)
         }
         // A sync changes nothing: it only makes acknowledged writes durable.
         StorageRequest::Sync { session, .. } if *session != SessionId::SYSTEM => Needs::Nothing,
@@ -145,7 +154,7 @@ impl Capabilities {
             if of_data.len() >= SESSIONS_MAX {
                 of_data.pop_first();
             }
-            of_data.insert(capability.session, *capability);
+            of_data.insert((capability.session, capability.snapshot), *capability);
         }
         Ok(())
     }
@@ -153,6 +162,20 @@ impl Capabilities {
     /// The table of the file whose capability the user has presented.
     pub(crate) fn table_of(&self, user: UserId, data: DataId) -> Option<ChainTableId> {
         Some(self.0.lock().files.peek(&(user, data))?.values().next()?.table)
+    }
+
+    /// Replaces the volume that a user's request names by that of the capability.
+    pub(crate) fn set_volume(&self, user: UserId, request: &mut StorageRequest) {
+        let (data, volume) = match request {
+            StorageRequest::Mutate(request) => (Some(request.chunk.data), &mut request.volume),
+            StorageRequest::RemoveRange { data_ids, volume, .. } => {
+                (data_ids.first().copied().filter(|_| data_ids.len() == 1), volume)
+            }
+            _ => return,
+        };
+        let known = self.0.lock();
+        let capability = data.and_then(|data| known.files.peek(&(user, data))?.values().max_by_key(|it| it.epoch));
+        *volume = capability.map_or(VolumeId::UNKNOWN, |it| it.volume);
     }
 
     /// Checks a user's request.
@@ -168,7 +191,11 @@ impl Capabilities {
         let fits = |capability: &Capability| {
             let is_present = key.is_some_and(|key| capability.epoch >= key.epoch);
             let allows = match how {
-                Use::Read => capability.following == 0 && (capability.read || capability.write),
+                Use::Read(snapshot) => {
+                    capability.following == 0
+                        && capability.snapshot == snapshot
+                        && (capability.read || capability.write)
+                }
                 Use::Write(cut) => capability.write && cut <= capability.cut,
             };
             is_present && allows && session.is_none_or(|session| session == capability.session)
@@ -215,6 +242,7 @@ mod tests {
             level: Level::One,
             not_before: ChunkVersion::NONE,
             session: SessionId(session),
+            snapshot: None,
         }
     }
 
@@ -226,6 +254,7 @@ mod tests {
             from: ChunkIndex(0),
             cut,
             session: SessionId(5),
+            volume: dfs_common::VolumeId::DEFAULT,
         }
     }
 

@@ -14,7 +14,8 @@ use crate::store::ChunkStore;
 /// The directory and its store have one version, so one upgrade covers both.
 const CURRENT: Format<'_> = Format {
     oldest: 5,
-    upgrades: &[],
+    // 6 only adds what snapshots need, which an older program must not meet.
+    upgrades: &[&[]],
 };
 
 const _: () = assert!(

@@ -16,11 +16,11 @@ use dfs_replica::{EPOCH_WAIT_MS, Input, session_expired, target};
 use super::blocking::{blocking, moved};
 use super::node::{Chain, Node};
 use super::request_error::RequestError;
-use super::scrubber;
 use super::syncer::let_disk_catch_up;
+use super::{scrubber, snapshots};
 use crate::driver::response;
 use crate::reading::Read;
-use crate::store::DigestOf;
+use crate::store::{DigestOf, Selection};
 
 const EPOCH_WAIT: Duration = Duration::from_millis(EPOCH_WAIT_MS);
 
@@ -75,7 +75,11 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
         | StorageRequest::DropChunks { .. }
         | StorageRequest::CopyBlocks { .. }
         | StorageRequest::ChunkState { .. } => peer.role == Role::Storage,
-        StorageRequest::Scrub { .. } | StorageRequest::Observe(_) => peer.role == Role::Admin,
+        StorageRequest::Scrub { .. }
+        | StorageRequest::Observe(_)
+        | StorageRequest::SnapshotSpace
+        | StorageRequest::Written(_) => peer.role == Role::Admin,
+        StorageRequest::Snapshots(_) => peer.role == Role::Meta,
         StorageRequest::FileRuns { .. } => matches!(peer.role, Role::Client | Role::Admin),
         StorageRequest::FileEnd { .. } => {
             matches!(peer.role, Role::Client | Role::Meta | Role::Admin)
@@ -192,7 +196,7 @@ fn neighbour(peer: NodeName) -> StorageId {
 pub(crate) async fn handle(
     node: &Arc<Node>,
     peer: NodeName,
-    request: StorageRequest,
+    mut request: StorageRequest,
     payload: Bytes,
     deadline: Duration,
 ) -> Result<(StorageResponse, Bytes)> {
@@ -205,6 +209,7 @@ pub(crate) async fn handle(
             return Ok((StorageResponse::Presented, Bytes::new()));
         }
         node.capabilities.check(key, user, &request).inspect_err(note)?;
+        node.capabilities.set_volume(user, &mut request);
     }
     let session = session_of(&request);
     let answer = answer(node, peer, request, payload, deadline).await;
@@ -283,9 +288,11 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
             chunk,
             first,
             blocks,
+            written_by,
         } => {
             check_member(node, from, chain, chunk).await?;
-            return copy_blocks(node, chunk, first, blocks);
+            let selection = written_by.map_or(Selection::Present, Selection::WrittenBy);
+            return copy_blocks(node, chunk, selection, first, blocks);
         }
         StorageRequest::ChunkState { chain, chunk } => {
             check_member(node, from, chain, chunk).await?;
@@ -295,6 +302,9 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
         StorageRequest::Scrub { start: false } => StorageResponse::Scrub(scrubber::progress(node)),
         StorageRequest::Observe(question) => StorageResponse::Observed(dfs_tasks::observe(question)),
         StorageRequest::NodeStatus => status(node),
+        StorageRequest::Snapshots(list) => snapshots::learn(node, &list).await?,
+        StorageRequest::SnapshotSpace => snapshots::space(node).await?,
+        StorageRequest::Written(query) => snapshots::written(node, query).await?,
         _ => return Err(RequestError::NotForNode.into()),
     };
     Ok((response, Bytes::new()))
@@ -314,9 +324,15 @@ async fn finish_read(
 
 /// Reads blocks for another member of the chain, which needs them to mend its copy or to compare
 /// histories.
-fn copy_blocks(node: &Node, chunk: ChunkId, first: BlockIndex, blocks: u32) -> Result<(StorageResponse, Bytes)> {
+fn copy_blocks(
+    node: &Node,
+    chunk: ChunkId,
+    selection: Selection,
+    first: BlockIndex,
+    blocks: u32,
+) -> Result<(StorageResponse, Bytes)> {
     check_read(blocks)?;
-    let data = blocking(usize::MAX, || node.store.read(chunk, first, blocks))
+    let data = blocking(usize::MAX, || node.store.read_selected(chunk, selection, first, blocks))
         .inspect_err(|error| node.note_damage(chunk, FoundBy::Read, error))?;
     let (version, runs) = (data.version, data.runs);
     Ok((StorageResponse::Read { version, runs }, data.payload))
@@ -384,6 +400,7 @@ mod tests {
             level: dfs_common::Level::Quorum,
             not_before: dfs_common::ChunkVersion::NONE,
             session: dfs_common::SessionId::SYSTEM,
+            snapshot: None,
         };
         for (role, forwards, reads) in [
             (Role::Storage, true, false),
@@ -413,6 +430,7 @@ mod tests {
                 uncut_since: None,
                 cut: CutEpoch::NONE,
                 mutation: Mutation::Remove,
+                volume: dfs_common::VolumeId::DEFAULT,
             };
             write_level(&request, floor)
         };

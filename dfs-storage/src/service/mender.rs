@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{BlockRun, DamageOutcome, StorageRequest, StorageResponse};
-use dfs_common::{BlockIndex, ChainId, ChunkId, ErrorCode, Reason, Result, StorageId};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, ErrorCode, Reason, Result, StorageId};
 use dfs_replica::expect;
 use tokio::task::JoinError;
 
@@ -143,13 +143,13 @@ async fn attempt(node: &Arc<Node>, chunk: ChunkId) -> Result<Attempt> {
 /// Replaces these blocks by a neighbour's, as far as it has them. An error means that the neighbour
 /// may have them but did not answer.
 async fn take(node: &Arc<Node>, from: StorageId, chain: ChainId, chunk: ChunkId, run: BlockRun) -> Result<u64> {
-    match ask(node, from, chain, chunk, (run.first, run.blocks)).await {
+    match ask(node, from, chain, chunk, (run.first, run.blocks), run.version).await {
         Ok((runs, payload)) => put(node, chunk, &runs, &payload),
         // One of the blocks is damaged there too, but the others may be sound.
         Err(error) if error.code == ErrorCode::Corrupt => {
             let mut mended = 0;
             for block in (run.first.0..run.first.0 + run.blocks).filter(|_| run.blocks > 1) {
-                match ask(node, from, chain, chunk, (BlockIndex(block), 1)).await {
+                match ask(node, from, chain, chunk, (BlockIndex(block), 1), run.version).await {
                     Ok((runs, payload)) => mended += put(node, chunk, &runs, &payload)?,
                     Err(error) if error.code == ErrorCode::Corrupt => {}
                     Err(error) => return Err(error),
@@ -171,12 +171,14 @@ async fn ask(
     chain: ChainId,
     chunk: ChunkId,
     (first, blocks): (BlockIndex, u32),
+    version: ChunkVersion,
 ) -> Result<(Vec<BlockRun>, Bytes)> {
     let request = StorageRequest::CopyBlocks {
         chain,
         chunk,
         first,
         blocks,
+        written_by: Some(version),
     };
     let (response, payload) = node
         .network

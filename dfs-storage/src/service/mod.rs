@@ -39,6 +39,7 @@ mod scrubber;
 mod server;
 mod shell;
 mod signs;
+mod snapshots;
 mod start_error;
 mod starts;
 mod syncer;

@@ -145,6 +145,8 @@ impl Service for StorageService {
             StorageRequest::Inventory { .. }
             | StorageRequest::ListChunks { .. }
             | StorageRequest::FileRuns { .. }
+            | StorageRequest::SnapshotSpace
+            | StorageRequest::Written(_)
             | StorageRequest::ChunkState { .. } => LIST_BYTES,
             _ => 0,
         };

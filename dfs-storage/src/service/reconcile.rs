@@ -22,7 +22,7 @@ use dfs_common::wire::storage::{
 };
 use dfs_common::{
     ChainId, ChunkId, ChunkVersion, Epoch, Error, ErrorCode, Level, MAX_EARLIER_EPOCHS, Reason, RequestId, Result,
-    StorageId,
+    StorageId, VolumeId,
 };
 
 use super::blocking::blocking;
@@ -218,6 +218,7 @@ impl Pass<'_> {
             chunk,
             first: run.first,
             blocks: run.blocks,
+            written_by: None,
         };
         match self.ask_member(&request).await? {
             (StorageResponse::Read { runs, .. }, payload) if runs == [*run] => {
@@ -300,6 +301,7 @@ impl Pass<'_> {
                 last_length_bytes: run.last_length_bytes,
                 conditions,
             },
+            volume: VolumeId::UNKNOWN,
         };
         if head == self.node.id {
             let chain = self.node.driver.chain(self.chain).ok_or(ErrorCode::NotInChain)?;

@@ -15,7 +15,6 @@ use super::aside::AsideSlot;
 use super::capabilities::Capabilities;
 use super::clock::Clock;
 use super::damage::DamageTable;
-use super::damage_file;
 use super::directory::DataDirectory;
 use super::network::NodeNetwork;
 use super::node::Node;
@@ -26,6 +25,7 @@ use super::signs::Meter;
 use super::start_error::StartError;
 use super::syncer::Syncer;
 use super::{aside_removal, membership, mender, scrubber, upkeep};
+use super::{damage_file, snapshots};
 use crate::driver::{Driver, TICK_MS};
 
 /// How long a stopping node waits for the mutations in flight.
@@ -89,6 +89,7 @@ impl Running {
         tasks.spawn(membership::refusals(Arc::clone(&node)));
         tasks.spawn(ticks(Arc::clone(&node)));
         tasks.spawn(upkeep::run(Arc::clone(&node)));
+        tasks.spawn(snapshots::free_removed(Arc::clone(&node)));
         tasks.spawn(mender::run(Arc::clone(&node)));
         tasks.spawn(damage_file::run(Arc::clone(&node), damage_list, damaged));
         tasks.spawn(scrubber::run(Arc::clone(&node)));

@@ -158,6 +158,7 @@ mod tests {
             level: Level::Quorum,
             cut: dfs_common::CutEpoch::NONE,
             stamp: HybridClock::default(),
+            generation: dfs_common::Generation::NONE,
         };
         let mutation = Mutation::Write {
             first: BlockIndex(0),

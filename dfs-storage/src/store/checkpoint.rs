@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use dfs_common::{ChainId, ChunkId, ClusterId, StorageId};
 
-use super::format::{FORMAT_VERSION, Lsn, Reader, Sequence, Writer};
+use super::format::{FILE_VERSION, Lsn, Reader, Sequence, Writer};
 use super::index::{Entry, Index, Sealed};
 
 pub(super) const CHECKPOINT_FILE: &str = "checkpoint";
@@ -96,7 +96,7 @@ pub(super) fn encode(header: &Header, segments: &SegmentTable, chunks: Chunks) -
     hasher.update(&body);
     let mut front = Writer::default();
     front.bytes(&MAGIC);
-    front.u32(FORMAT_VERSION);
+    front.u32(FILE_VERSION);
     front.u32(0);
     front.u64((head.0.len() + body.len()) as u64);
     front.bytes(hasher.finalize().as_bytes());
@@ -112,7 +112,7 @@ pub(super) struct Checkpoint {
 /// `None` unless the checkpoint is complete and undamaged.
 pub(super) fn decode(bytes: &[u8]) -> Option<Checkpoint> {
     let mut reader = Reader(bytes);
-    if reader.array()? != MAGIC || reader.u32()? != FORMAT_VERSION {
+    if reader.array()? != MAGIC || reader.u32()? != FILE_VERSION {
         return None;
     }
     reader.u32()?;

@@ -17,12 +17,17 @@ use std::ops::Range;
 
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch, HybridClock, Level,
-    RequestId, SequenceNumber, SessionId, StorageId, StoreId, Timestamp,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, ClusterId, CutEpoch, DataId, Epoch, Generation,
+    HybridClock, Level, RequestId, SequenceNumber, SessionId, SnapshotId, StorageId, StoreId, Timestamp, VolumeId,
 };
 
-/// Version of all files in the store's directory. Any other version is refused.
-pub(super) const FORMAT_VERSION: u32 = 5;
+/// Version of the store's directory.
+pub(super) const FORMAT_VERSION: u32 = 6;
+/// The version in each of its files. Format 6 only adds flags, and the directory's own version
+/// keeps older programs away from them.
+pub(super) const FILE_VERSION: u32 = 5;
+/// A flag of a record: its last two lengths follow from its blocks, and its generation is in their place.
+const HAS_GENERATION: u16 = 8;
 
 /// Offset of a segment's first record. The header has a page of its own, so that rewriting it never
 /// touches a sector with data.
@@ -85,6 +90,11 @@ impl Writer {
     pub(super) fn cut(&mut self, cut: CutEpoch) {
         self.u64(cut.0);
     }
+    pub(super) fn generation(&mut self, generation: Generation) {
+        self.u32(generation.after.0);
+        self.u32(generation.volume.0);
+    }
+
     pub(super) fn request(&mut self, id: RequestId) {
         self.u64(id.session.0);
         self.u32(id.channel);
@@ -130,6 +140,13 @@ impl Reader<'_> {
     pub(super) fn cut(&mut self) -> Option<CutEpoch> {
         self.u64().map(CutEpoch)
     }
+    pub(super) fn generation(&mut self) -> Option<Generation> {
+        Some(Generation {
+            after: SnapshotId(self.u32()?),
+            volume: VolumeId(self.u32()?),
+        })
+    }
+
     pub(super) fn request(&mut self) -> Option<RequestId> {
         Some(RequestId {
             session: SessionId(self.u64()?),
@@ -167,7 +184,7 @@ impl Superblock {
         body.bytes(&self.store.0);
         let mut out = Writer::default();
         out.bytes(&SUPERBLOCK_MAGIC);
-        out.u32(FORMAT_VERSION);
+        out.u32(FILE_VERSION);
         out.u32(crc32c::crc32c(&body.0));
         out.bytes(&body.0);
         out.0
@@ -179,7 +196,7 @@ impl Superblock {
             return Err(SuperblockFault::NotOurs);
         }
         match reader.u32() {
-            Some(FORMAT_VERSION) => {}
+            Some(FILE_VERSION) => {}
             Some(version) => return Err(SuperblockFault::Version(version)),
             None => return Err(SuperblockFault::NotOurs),
         }
@@ -250,7 +267,7 @@ impl SegmentHeader {
         body.u64(self.durable.0);
         let mut out = [0; SEGMENT_HEADER_BYTES];
         out[..8].copy_from_slice(&SEGMENT_MAGIC);
-        out[8..12].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
+        out[8..12].copy_from_slice(&FILE_VERSION.to_le_bytes());
         out[16..16 + body.0.len()].copy_from_slice(&body.0);
         let sum = crc32c::crc32c(&out[16..]);
         out[12..16].copy_from_slice(&sum.to_le_bytes());
@@ -266,7 +283,7 @@ impl SegmentHeader {
 
     fn parse(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader(bytes.get(..SEGMENT_HEADER_BYTES)?);
-        if reader.array()? != SEGMENT_MAGIC || reader.u32()? != FORMAT_VERSION {
+        if reader.array()? != SEGMENT_MAGIC || reader.u32()? != FILE_VERSION {
             return None;
         }
         if reader.u32()? != crc32c::crc32c(reader.0) {
@@ -374,6 +391,8 @@ pub(super) struct RecordHeader {
     /// Write, Punch, Remove: the truncation epoch that the mutation came with.
     pub(super) cut: CutEpoch,
     pub(super) stamp: HybridClock,
+    /// Only in the records of mutations.
+    pub(super) generation: Generation,
     pub(super) first: BlockIndex,
     /// Punch: 0 stands for all that follow `first`.
     pub(super) blocks: u32,
@@ -403,7 +422,12 @@ impl RecordHeader {
         body.bytes(&RECORD_MAGIC);
         body.u32(0);
         body.u16(self.kind.code());
-        body.u16(u16::from(self.before.is_some()) | level_code(self.level) << 1);
+        let has_generation = self.generation != Generation::NONE;
+        body.u16(
+            u16::from(self.before.is_some())
+                | level_code(self.level) << 1
+                | (u16::from(has_generation) * HAS_GENERATION),
+        );
         body.u32(self.chain.0);
         body.u64(self.lsn.0);
         body.u64(self.durable.0);
@@ -414,8 +438,12 @@ impl RecordHeader {
         body.u32(self.first.0);
         body.u32(self.blocks);
         body.u32(self.last_length_bytes);
-        body.u32(self.meta_length_bytes);
-        body.u32(self.payload_length_bytes);
+        if has_generation {
+            body.generation(self.generation);
+        } else {
+            body.u32(self.meta_length_bytes);
+            body.u32(self.payload_length_bytes);
+        }
         body.stamp(self.stamp);
         body.cut(self.cut);
         let mut out = [0; RECORD_HEADER_BYTES];
@@ -423,6 +451,23 @@ impl RecordHeader {
         let sum = header_checksum(sequence, offset, &out[8..], meta);
         out[4..8].copy_from_slice(&sum.to_le_bytes());
         out
+    }
+
+    /// Takes the generation out of the two lengths, and computes those.
+    fn read_generation(&mut self) -> Option<()> {
+        self.generation = Generation {
+            after: SnapshotId(self.meta_length_bytes),
+            volume: VolumeId(self.payload_length_bytes),
+        };
+        (self.meta_length_bytes, self.payload_length_bytes) = match self.kind {
+            Kind::Write if is_run(self.first, self.blocks, self.last_length_bytes) => (
+                self.blocks * CHECKSUM_BYTES as u32,
+                payload_bytes(self.blocks, self.last_length_bytes) as u32,
+            ),
+            Kind::Punch | Kind::Remove => (0, 0),
+            _ => return None,
+        };
+        Some(())
     }
 
     /// Decodes the record at the start of `bytes`, and returns it with its meta. `None` unless it
@@ -435,12 +480,13 @@ impl RecordHeader {
         let sum = reader.u32()?;
         let kind = Kind::from_code(reader.u16()?)?;
         let flags = reader.u16()?;
-        let (existed, level) = (flags & 1 != 0, level_from(flags >> 1)?);
+        let (existed, level) = (flags & 1 != 0, level_from((flags & !HAS_GENERATION) >> 1)?);
         let chain = ChainId(reader.u32()?);
         let (lsn, durable) = (Lsn(reader.u64()?), Lsn(reader.u64()?));
-        let header = Self {
+        let mut header = Self {
             kind,
             chain,
+            generation: Generation::NONE,
             lsn,
             durable,
             chunk: reader.chunk()?,
@@ -456,6 +502,9 @@ impl RecordHeader {
             stamp: reader.stamp()?,
             cut: reader.cut()?,
         };
+        if flags & HAS_GENERATION != 0 {
+            header.read_generation()?;
+        }
         if header.length_bytes() > bytes.len() {
             return None;
         }

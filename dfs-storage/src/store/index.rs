@@ -10,13 +10,14 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use dfs_common::version::MAX_EARLIER_EPOCHS;
-use dfs_common::wire::storage::{BlockRun, ChunkMemory, Origin, Remembered};
+use dfs_common::wire::storage::{BlockRun, ChunkMemory, Origin, PinMark, Remembered};
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVector, ChunkVersion, CutEpoch, HybridClock};
 use dfs_disk::DiskFile;
 
 use super::format::{
     Lsn, RECORD_HEADER_BYTES, Reader, Sequence, Writer, data_bytes, is_run, level_code, level_from, record_length_bytes,
 };
+use super::pins::Pin;
 use super::types::REMEMBERED_REQUESTS;
 
 /// Consecutive blocks of one record.
@@ -107,6 +108,48 @@ impl Extent {
     }
 }
 
+/// The parts of sorted, disjoint extents that lie within these blocks.
+pub(super) fn within(extents: &[Extent], blocks: Range<u32>) -> impl Iterator<Item = Extent> + '_ {
+    extents[extents.partition_point(|extent| extent.end() <= blocks.start)..]
+        .iter()
+        .map_while(move |extent| extent.cut(blocks.start, blocks.end))
+}
+
+/// Replaces these blocks by `new`, or by a hole. Returns the extents that were taken out and those
+/// that were put in.
+pub(super) fn replace(
+    extents: &mut Vec<Extent>,
+    blocks: Range<u32>,
+    new: Option<Extent>,
+) -> (Vec<Extent>, Vec<Extent>) {
+    let start = extents.partition_point(|extent| extent.end() <= blocks.start);
+    let end = start + extents[start..].partition_point(|extent| extent.first.0 < blocks.end);
+    let left = extents[start..end]
+        .first()
+        .and_then(|extent| extent.cut(0, blocks.start));
+    let right = extents[start..end]
+        .last()
+        .and_then(|extent| extent.cut(blocks.end, u32::MAX));
+    let put: Vec<Extent> = [left, new, right].into_iter().flatten().collect();
+    let taken = extents.splice(start..end, put.iter().copied()).collect();
+    (taken, put)
+}
+
+pub(super) fn encode_extents(extents: &[Extent], out: &mut Writer) {
+    out.u32(extents.len() as u32);
+    for extent in extents {
+        extent.encode(out);
+    }
+}
+
+pub(super) fn decode_extents(reader: &mut Reader<'_>) -> Option<Vec<Extent>> {
+    (0..reader.u32()?).map(|_| Extent::decode(reader)).collect()
+}
+
+/// Flags of an encoded [`Entry`].
+const REMOVED: u16 = 1;
+const HAS_PINS: u16 = 2;
+
 /// Health of a chunk, as recovery found it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(super) enum Health {
@@ -131,6 +174,8 @@ pub(super) struct Entry {
     pub(super) base_bytes: u32,
     /// Sorted, disjoint.
     pub(super) extents: Vec<Extent>,
+    /// The oldest first.
+    pub(super) pins: Vec<Pin>,
     /// Oldest first, at most [`REMEMBERED_REQUESTS`].
     pub(super) remembered: VecDeque<Remembered>,
     /// See [`ChunkVector::advance`].
@@ -147,8 +192,13 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Whether it is the tombstone of a removed file.
-    pub(super) fn is_gone(&self) -> bool {
+    pub(super) fn is_purged(&self) -> bool {
         self.removed && self.cut == CutEpoch::GONE
+    }
+
+    /// The same, and no snapshot has any of its blocks.
+    pub(super) fn is_gone(&self) -> bool {
+        self.is_purged() && !self.has_kept()
     }
 
     /// Records version, request and origin of a mutation that takes effect.
@@ -177,6 +227,7 @@ impl Entry {
             cut: self.cut,
             stamp: self.stamp,
             requests: self.remembered.iter().copied().collect(),
+            pins: self.pins.iter().map(|pin| pin.mark).collect(),
         }
     }
 
@@ -189,6 +240,7 @@ impl Entry {
         self.trimmed = memory.trimmed;
         self.cut = memory.cut;
         self.stamp = memory.stamp;
+        self.pins = memory.pins.iter().map(|&mark| Pin { mark, kept: Vec::new() }).collect();
         self.remembered = memory.requests[requests..].iter().copied().collect();
     }
 
@@ -198,39 +250,7 @@ impl Entry {
 
     /// Log bytes that its blocks take.
     pub(super) fn size_bytes(&self) -> u64 {
-        self.extents.iter().map(Extent::cost_bytes).sum()
-    }
-
-    /// Index of the first extent that ends after `block`.
-    fn position(&self, block: u32) -> usize {
-        self.extents.partition_point(|extent| extent.end() <= block)
-    }
-
-    /// The extents' parts within `from .. to`, in order.
-    pub(super) fn within(&self, from: u32, to: u32) -> impl Iterator<Item = Extent> + '_ {
-        self.extents[self.position(from)..]
-            .iter()
-            .map_while(move |extent| extent.cut(from, to))
-    }
-
-    /// Replaces `from .. to` by `new`, or by a hole. Returns the extents that were taken out and
-    /// those that were put in.
-    pub(super) fn replace(&mut self, from: u32, to: u32, new: Option<Extent>) -> (Vec<Extent>, Vec<Extent>) {
-        let start = self.position(from);
-        let end = start + self.extents[start..].partition_point(|extent| extent.first.0 < to);
-        let mut put = Vec::with_capacity(3);
-        if let Some(left) = self.extents[start..end].first().and_then(|extent| extent.cut(0, from)) {
-            put.push(left);
-        }
-        put.extend(new);
-        if let Some(right) = self.extents[start..end]
-            .last()
-            .and_then(|extent| extent.cut(to, u32::MAX))
-        {
-            put.push(right);
-        }
-        let taken = self.extents.splice(start..end, put.iter().copied()).collect();
-        (taken, put)
+        self.all_extents().map(Extent::cost_bytes).sum()
     }
 
     /// Encodes this entry as the meta of a `State` record, and sets `base_bytes` to that record's
@@ -244,7 +264,7 @@ impl Entry {
 
     /// Encodes the body of a `State` record, or of a chunk in a checkpoint.
     pub(super) fn encode(&self, out: &mut Writer) {
-        out.u16(u16::from(self.removed));
+        out.u16(u16::from(self.removed) * REMOVED + u16::from(!self.pins.is_empty()) * HAS_PINS);
         out.u16(match self.health {
             Health::Sound => 0,
             Health::Rotten => 1,
@@ -263,9 +283,12 @@ impl Entry {
             out.version(remembered.version);
             out.u16(level_code(remembered.level));
         }
-        out.u32(self.extents.len() as u32);
-        for extent in &self.extents {
-            extent.encode(out);
+        encode_extents(&self.extents, out);
+        if !self.pins.is_empty() {
+            out.u32(self.pins.len() as u32);
+            for pin in &self.pins {
+                pin.encode(out);
+            }
         }
     }
 
@@ -273,7 +296,7 @@ impl Entry {
     /// length of a `State` record with this body.
     pub(super) fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let length = reader.0.len();
-        let removed = reader.u16()? != 0;
+        let flags = reader.u16()?;
         let health = match reader.u16()? {
             0 => Health::Sound,
             1 => Health::Rotten,
@@ -298,19 +321,19 @@ impl Entry {
                 })
             })
             .collect::<Option<VecDeque<_>>>()?;
-        let extents = reader.u32()?;
-        let extents = (0..extents)
-            .map(|_| Extent::decode(reader))
-            .collect::<Option<Vec<_>>>()?;
+        let extents = decode_extents(reader)?;
+        let pins = if flags & HAS_PINS == 0 { 0 } else { reader.u32()? };
+        let pins = (0..pins).map(|_| Pin::decode(reader)).collect::<Option<_>>()?;
         Some(Self {
             base_bytes: record_length_bytes(length - reader.0.len(), 0) as u32,
             extents,
+            pins,
             remembered,
             earlier,
             trimmed,
             cut,
             stamp,
-            removed,
+            removed: flags & REMOVED != 0,
             health,
             ..Self::default()
         })
@@ -388,6 +411,8 @@ pub(super) struct Index {
     live_chunks: u64,
     /// Chunks of `chunks` that are tombstones of removed files.
     gone: BTreeSet<(ChainId, ChunkId)>,
+    /// Those that keep blocks for snapshots.
+    pinned: BTreeSet<(ChainId, ChunkId)>,
 }
 
 impl Index {
@@ -409,6 +434,16 @@ impl Index {
         of_chain
             .take_while(move |(of, _)| *of == chain)
             .filter_map(|key| Some((key.1, self.chunks.get(key)?.version)))
+    }
+
+    pub(super) fn pinned_after(
+        &self,
+        after: Option<(ChainId, ChunkId)>,
+    ) -> impl Iterator<Item = (ChainId, ChunkId, &Entry)> {
+        let keys = self
+            .pinned
+            .range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        keys.filter_map(|key| Some((key.0, key.1, self.chunks.get(key)?)))
     }
 
     pub(super) const fn live_bytes(&self) -> u64 {
@@ -452,7 +487,7 @@ impl Index {
             .map(|(&(_, chunk), entry)| (chunk, entry))
     }
 
-    fn account(&mut self, taken: &[Extent], put: &[Extent]) {
+    fn account<'a>(&mut self, taken: impl IntoIterator<Item = &'a Extent>, put: impl IntoIterator<Item = &'a Extent>) {
         for extent in put {
             self.live_bytes += extent.cost_bytes();
             if let Some(segment) = self.segments.get_mut(&extent.sequence) {
@@ -496,7 +531,7 @@ impl Index {
             if let Some(segment) = self.segments.get_mut(&entry.base) {
                 segment.live_bytes += u64::from(entry.base_bytes);
             }
-            for extent in &entry.extents {
+            for extent in entry.all_extents() {
                 self.live_bytes += extent.cost_bytes();
                 if let Some(segment) = self.segments.get_mut(&extent.sequence) {
                     segment.live_bytes += extent.cost_bytes();
@@ -510,6 +545,9 @@ impl Index {
         self.live_chunks += u64::from(!entry.removed);
         if entry.is_gone() {
             self.gone.insert((chain, chunk));
+        }
+        if entry.has_kept() {
+            self.pinned.insert((chain, chunk));
         }
         self.chain_of.insert(chunk, chain);
         self.chunks.insert((chain, chunk), entry);
@@ -534,7 +572,7 @@ impl Index {
                 entry.version = version;
                 entry.lsn = lsn;
                 entry.base = sequence;
-                self.account(&[], &entry.extents);
+                self.account([], entry.all_extents());
                 self.add_base(sequence, entry.base_bytes);
                 self.restore(chain, chunk, entry);
             }
@@ -556,18 +594,27 @@ impl Index {
                 if !matches!(effect, IndexChange::Write(_)) {
                     entry.trimmed = version;
                 }
-                let (taken, put) = match effect {
-                    IndexChange::Write(extent) => {
-                        entry.removed = false;
-                        entry.replace(extent.first.0, extent.end(), Some(extent))
-                    }
-                    IndexChange::Punch(blocks) => entry.replace(blocks.start, blocks.end, None),
-                    _ => {
-                        entry.removed = true;
-                        entry.health = Health::Sound;
-                        entry.replace(0, u32::MAX, None)
-                    }
+                let (blocks, new) = match &effect {
+                    IndexChange::Write(extent) => (extent.first.0..extent.end(), Some(*extent)),
+                    IndexChange::Punch(blocks) => (blocks.clone(), None),
+                    _ => (0..u32::MAX, None),
                 };
+                let kept = entry.preserve(
+                    PinMark {
+                        generation: origin.generation,
+                        version,
+                    },
+                    blocks.clone(),
+                );
+                let (taken, put) = replace(&mut entry.extents, blocks, new);
+                entry.removed = matches!(effect, IndexChange::Remove) || (entry.removed && new.is_none());
+                // Damage may concern what snapshots show.
+                if matches!(effect, IndexChange::Remove) && entry.pins.is_empty() {
+                    entry.health = Health::Sound;
+                }
+                if !kept.is_empty() {
+                    self.pinned.insert((chain, chunk));
+                }
                 if entry.is_gone() {
                     self.gone.insert((chain, chunk));
                 } else {
@@ -575,7 +622,7 @@ impl Index {
                 }
                 let is_live = !entry.removed;
                 self.live_chunks = self.live_chunks + u64::from(is_live) - u64::from(was_live);
-                self.account(&taken, &put);
+                self.account(&taken, put.iter().chain(&kept));
                 if is_new {
                     self.add_base(sequence, RECORD_HEADER_BYTES as u32);
                 }
@@ -588,9 +635,10 @@ impl Index {
             return;
         };
         self.gone.remove(&(chain, chunk));
+        self.pinned.remove(&(chain, chunk));
         if let Some(entry) = self.chunks.remove(&(chain, chunk)) {
             self.live_chunks -= u64::from(!entry.removed);
-            self.account(&entry.extents, &[]);
+            self.account(entry.all_extents(), []);
             self.remove_base(entry.base, entry.base_bytes);
         }
     }

@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::{BlockRun, ChunkMemory, Origin};
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, HybridClock, Level, RequestId, Timestamp};
+use dfs_common::{
+    BlockIndex, ChainId, ChunkId, ChunkVersion, CutEpoch, Generation, HybridClock, Level, RequestId, SnapshotId,
+    Timestamp,
+};
 
 use super::error::StoreError;
 use super::format::{Kind, checksums, is_run, payload_bytes};
@@ -25,6 +28,7 @@ const SYSTEM: Origin = Origin {
         wall: Timestamp::from_nanos(0),
         logical: 0,
     },
+    generation: Generation::NONE,
 };
 
 fn not_begun(chunk: ChunkId) -> StoreError {
@@ -60,7 +64,13 @@ impl Log {
         Ok(())
     }
 
-    pub(super) fn install_part(&self, chunk: ChunkId, runs: &[BlockRun], payload: &Bytes) -> Result<(), StoreError> {
+    pub(super) fn install_part(
+        &self,
+        chunk: ChunkId,
+        pin: Option<SnapshotId>,
+        runs: &[BlockRun],
+        payload: &Bytes,
+    ) -> Result<(), StoreError> {
         let invalid = |reason: String| StoreError::Invalid { chunk, reason };
         let chain = self.lock().staged.get(&chunk).ok_or_else(|| not_begun(chunk))?.chain;
         let mut rest = payload.clone();
@@ -78,11 +88,11 @@ impl Log {
             let extent = self.append_data(chain, chunk, run, &blocks, Urgency::Data)?;
             let mut state = self.lock();
             let staged = state.staged.get_mut(&chunk).ok_or_else(|| not_begun(chunk))?;
-            let before = staged.extents.range(..extent.end()).next_back();
+            let before = staged.extents.range((pin, 0)..(pin, extent.end())).next_back();
             if before.is_some_and(|(_, before)| before.end() > extent.first.0) {
                 return Err(invalid(format!("the copy contains block {} twice", run.first)));
             }
-            staged.extents.insert(extent.first.0, extent);
+            staged.extents.insert((pin, extent.first.0), extent);
             if let Some(segment) = self.index.write().segments.get_mut(&extent.sequence) {
                 segment.staged += 1;
             }
@@ -143,12 +153,21 @@ impl Log {
         let mut staged = None;
         let appended = self.append_state(Draft::state(chain, chunk, version), |_, state, _| {
             let copy = state.staged.remove(&chunk).filter(|copy| copy.chain == chain)?;
+            let layer = |pin| {
+                copy.extents
+                    .range((pin, 0)..=(pin, u32::MAX))
+                    .map(|(_, extent)| *extent)
+                    .collect()
+            };
             let mut entry = Entry {
-                extents: copy.extents.values().copied().collect(),
-                removed: copy.extents.is_empty(),
+                extents: layer(None),
                 ..Entry::default()
             };
+            entry.removed = entry.extents.is_empty();
             entry.set_memory(memory);
+            for pin in &mut entry.pins {
+                pin.kept = layer(Some(pin.snapshot()));
+            }
             staged = Some(copy);
             Some((entry.seal_state(), IndexChange::State(entry)))
         });

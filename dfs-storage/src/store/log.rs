@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::Origin;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, Scarce};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, Scarce, SnapshotId};
 use dfs_disk::{Disk, meaning};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
@@ -71,7 +71,8 @@ struct Dirty {
 #[derive(Debug)]
 pub(super) struct Staged {
     pub(super) chain: ChainId,
-    pub(super) extents: BTreeMap<u32, Extent>,
+    /// By their pin, if any, and their first block.
+    pub(super) extents: BTreeMap<(Option<SnapshotId>, u32), Extent>,
 }
 
 pub(super) struct State {
@@ -437,6 +438,7 @@ impl Log {
             last_length_bytes: draft.last_length_bytes,
             meta_length_bytes: meta.len() as u32,
             payload_length_bytes: payload.len() as u32,
+            generation: draft.origin.generation,
         };
         let head = header.encode(place.file.sequence, place.offset, meta);
         let padding = [0; RECORD_ALIGN_BYTES];

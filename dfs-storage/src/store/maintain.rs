@@ -397,7 +397,7 @@ impl Log {
         let sequence = file.sequence;
         let here: Vec<Extent> = self.index.read().get(chunk).map_or_else(Vec::new, |entry| {
             let of_segment = |extent: &&Extent| extent.sequence == sequence;
-            entry.extents.iter().filter(of_segment).copied().collect()
+            entry.all_extents().filter(of_segment).copied().collect()
         });
         let mut moved = Vec::with_capacity(here.len());
         for from in here {
@@ -422,13 +422,17 @@ impl Log {
                 draft.kind = Kind::Drop;
                 return older.then(|| (Vec::new(), IndexChange::Drop));
             };
-            if entry.base > sequence && entry.extents.iter().all(|extent| extent.sequence != sequence) {
+            if entry.base > sequence && entry.all_extents().all(|extent| extent.sequence != sequence) {
                 return None;
             }
             draft.version = entry.version;
             draft.chain = index.chain_of(chunk).unwrap_or(chain);
             let mut entry = entry.clone();
-            for extent in entry.extents.iter_mut().filter(|extent| extent.sequence == sequence) {
+            for extent in entry
+                .layers_mut()
+                .flatten()
+                .filter(|extent| extent.sequence == sequence)
+            {
                 match moved.iter().find_map(|moved| moved.redirect(extent)) {
                     Some(to) => *extent = to,
                     None => lost = Some(extent.first),

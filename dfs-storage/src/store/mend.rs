@@ -12,10 +12,10 @@ use dfs_common::{BlockIndex, ChunkId, ChunkVersion};
 
 use super::error::StoreError;
 use super::format::{CHECKSUM_BYTES, block_checksum, blocks_of, payload_bytes};
-use super::index::{Extent, Health, IndexChange, SegmentFile};
+use super::index::{Extent, Health, IndexChange, SegmentFile, replace, within};
 use super::log::{Draft, Log};
 use super::read::{locate, read_unchecked};
-use super::types::Urgency;
+use super::types::{Selection, Urgency};
 
 /// Blocks checked at a time, which bounds the memory.
 const CHECK_BLOCKS: u32 = 256;
@@ -58,7 +58,7 @@ fn bad_in(chunk: ChunkId, extent: &Extent, file: &SegmentFile, bad: &mut Vec<Blo
 impl Log {
     /// See [`super::ChunkStore::bad_blocks`].
     pub(super) fn bad_blocks(&self, chunk: ChunkId) -> Result<Vec<BlockRun>, StoreError> {
-        let located = locate(&self.index.read(), chunk, 0, u32::MAX)?;
+        let located = locate(&self.index.read(), chunk, Selection::All, 0..u32::MAX)?;
         let mut bad = Vec::new();
         for (whole, file) in &located.extents {
             let mut from = whole.first.0;
@@ -114,15 +114,16 @@ impl Log {
         self.append_state(Draft::state(chain, chunk, ChunkVersion::NONE), |draft, _, index| {
             let mut entry = index.get(chunk)?.clone();
             for copy in copies {
-                let (first, end) = (copy.first.0, copy.end());
-                let same = entry
-                    .within(first, end)
-                    .next()
-                    .filter(|there| there.version == copy.version && there.last_length_bytes == copy.last_length_bytes);
-                if let Some(there) = same {
-                    left.push(there.sequence);
-                    entry.replace(first, end, Some(copy));
-                    mended += 1;
+                let blocks = copy.first.0..copy.end();
+                let is_same =
+                    |there: &Extent| there.version == copy.version && there.last_length_bytes == copy.last_length_bytes;
+                for layer in entry.layers_mut() {
+                    let same = within(layer, blocks.clone()).find(is_same);
+                    if let Some(there) = same {
+                        left.push(there.sequence);
+                        replace(layer, blocks.clone(), Some(copy));
+                        mended += 1;
+                    }
                 }
             }
             if mended == 0 {
@@ -151,7 +152,11 @@ impl Log {
         let there = index
             .get(chunk)
             .filter(|entry| entry.health != Health::Incomplete)
-            .and_then(|entry| entry.within(block, block.saturating_add(1)).next());
-        there.is_some_and(|there| there.version == version && usize::from(there.last_length_bytes) == length)
+            .and_then(|entry| {
+                entry
+                    .select(Selection::WrittenBy(version), &(block..block.saturating_add(1)))
+                    .pop()
+            });
+        there.is_some_and(|there| usize::from(there.last_length_bytes) == length)
     }
 }

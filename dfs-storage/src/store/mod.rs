@@ -20,6 +20,7 @@ mod inventory;
 mod log;
 mod maintain;
 mod mend;
+mod pins;
 mod quiet;
 mod read;
 mod recovery;
@@ -32,6 +33,7 @@ mod superblock;
 mod tests;
 mod trouble;
 mod types;
+mod unpin;
 
 use std::io;
 use std::ops::Bound;
@@ -40,15 +42,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
-use dfs_common::units::BLOCK_SIZE_BYTES;
+use dfs_common::units::{BLOCK_SIZE_BYTES, DEFAULT_CHUNK_SIZE_BYTES};
 use dfs_common::wire::storage::{
     BlockRun, ChunkMemory, ChunkState, ChunkSummary, FileRun, FileRuns, Mutation, Origin, RunsWanted,
 };
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, CutEpoch, DataId, HybridClock, RequestId,
-    Scarce, StoreId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVector, ChunkVersion, CutEpoch, DataId, HybridClock, LiveSnapshots,
+    RequestId, Scarce, SnapshotId, StoreId,
 };
 use dfs_disk::Disk;
+use dfs_replica::RunsQuery;
 
 use self::checkpoint::CHECKPOINT_FILE;
 use self::fault::POISON_FILE;
@@ -62,8 +65,8 @@ use self::types::Urgency;
 
 pub use error::StoreError;
 pub use types::{
-    ChunkRead, DigestOf, MaintainReport, REMEMBERED_REQUESTS, RecoveryReport, Rot, SEGMENT_SIZE_BYTES, StoreOptions,
-    Usage,
+    ChunkRead, DigestOf, MaintainReport, REMEMBERED_REQUESTS, RecoveryReport, Rot, SEGMENT_SIZE_BYTES, Selection,
+    StoreOptions, Usage,
 };
 
 /// Chunks of a data id at or after `from`, tombstones included.
@@ -306,7 +309,18 @@ impl ChunkStore {
     /// Reads blocks `first .. first + blocks` and verifies their checksums. An unknown chunk is one
     /// hole of version `NONE`.
     pub fn read(&self, chunk: ChunkId, first: BlockIndex, blocks: u32) -> Result<ChunkRead, StoreError> {
-        read::read(&self.log.index, chunk, first, blocks)
+        self.read_selected(chunk, Selection::Present, first, blocks)
+    }
+
+    /// Like [`Self::read`], for other versions of the blocks.
+    pub fn read_selected(
+        &self,
+        chunk: ChunkId,
+        selection: Selection,
+        first: BlockIndex,
+        blocks: u32,
+    ) -> Result<ChunkRead, StoreError> {
+        read::read(&self.log.index, chunk, selection, first, blocks)
     }
 
     /// Version of a chunk: `NONE` if it is unknown, the last one if it was removed.
@@ -322,7 +336,9 @@ impl ChunkStore {
     pub fn block_version(&self, chunk: ChunkId, block: BlockIndex) -> ChunkVersion {
         let index = self.log.index.read();
         let end = block.0.saturating_add(1);
-        let extent = index.get(chunk).and_then(|entry| entry.within(block.0, end).next());
+        let extent = index
+            .get(chunk)
+            .and_then(|entry| index::within(&entry.extents, block.0..end).next());
         extent.map_or(ChunkVersion::NONE, |extent| extent.version)
     }
 
@@ -338,15 +354,24 @@ impl ChunkStore {
 
     /// What a copy of the chunk includes besides the data.
     pub fn memory(&self, chunk: ChunkId) -> ChunkMemory {
-        if planted::is(Bug::CopyWithoutMemory) {
-            return ChunkMemory::default();
-        }
+        self.history(chunk).0
+    }
+
+    /// The same, with the runs that each of its pins keeps.
+    pub fn history(&self, chunk: ChunkId) -> (ChunkMemory, Vec<(SnapshotId, BlockRun)>) {
         let index = self.log.index.read();
-        let mut memory = index.get(chunk).map_or_else(ChunkMemory::default, Entry::memory);
+        let Some(entry) = index.get(chunk).filter(|_| !planted::is(Bug::CopyWithoutMemory)) else {
+            return Default::default();
+        };
+        let mut memory = entry.memory();
         if planted::is(Bug::CopyWithoutCut) {
             memory.cut = CutEpoch::NONE;
         }
-        memory
+        let kept = entry
+            .pins
+            .iter()
+            .flat_map(|pin| pin.kept.iter().map(|extent| (pin.snapshot(), extent.run())));
+        (memory, kept.collect())
     }
 
     /// When the chunk's newest version was assigned.
@@ -413,7 +438,7 @@ impl ChunkStore {
     /// different times, so they would look like differences.
     pub fn list_kept(&self, chain: ChainId, after: Option<ChunkId>, limit: usize) -> Vec<ChunkId> {
         let index = self.log.index.read();
-        let kept = index.chain_after(chain, after).filter(|(_, entry)| !entry.is_gone());
+        let kept = index.chain_after(chain, after).filter(|(_, entry)| !entry.is_purged());
         kept.map(|(chunk, _)| chunk).take(limit).collect()
     }
 
@@ -442,31 +467,48 @@ impl ChunkStore {
         ends.last()
     }
 
-    /// The file's blocks that have data, from the given one on.
-    pub fn file_runs(
-        &self,
-        chain: ChainId,
-        data: DataId,
-        from: (ChunkIndex, BlockIndex),
-        wanted: RunsWanted,
-    ) -> FileRuns {
+    /// The file's blocks that have data, or that have changed. `None`: a snapshot is gone.
+    pub fn file_runs(&self, chain: ChainId, query: RunsQuery, live: &LiveSnapshots) -> Option<FileRuns> {
+        let RunsQuery {
+            data,
+            from,
+            wanted,
+            snapshot,
+        } = query;
+        let selection = Selection::of(snapshot, live)?;
+        let since = match wanted {
+            RunsWanted::ChangedSince(slot) => Some(live.in_slot(slot)?),
+            RunsWanted::First | RunsWanted::Count => None,
+        };
         let index = self.log.index.read();
         let mut found = FileRuns::default();
-        for (chunk, entry) in of_data(&index, chain, data, from.0).filter(|(_, entry)| !entry.removed) {
+        for (chunk, entry) in of_data(&index, chain, data, from.0) {
+            let ranges = match since {
+                // Nobody knows what a lost mutation has changed.
+                Some(_) if entry.health == Health::Incomplete => {
+                    std::iter::once(0..DEFAULT_CHUNK_SIZE_BYTES / BLOCK_SIZE_BYTES as u32).collect()
+                }
+                Some(since) => entry.changed(since, selection),
+                None => entry
+                    .select(selection, &(0..u32::MAX))
+                    .iter()
+                    .map(|extent| extent.first.0..extent.end())
+                    .collect(),
+            };
             let least = if chunk.index == from.0 { from.1.0 } else { 0 };
-            for extent in entry.extents.iter().filter(|extent| extent.end() > least) {
-                let first = extent.first.0.max(least);
+            for range in ranges.into_iter().filter(|range| range.end > least) {
+                let first = range.start.max(least);
                 let run = FileRun {
                     chunk: chunk.index,
                     first: BlockIndex(first),
-                    blocks: extent.end() - first,
+                    blocks: range.end - first,
                 };
                 if !found.add(wanted, run) {
-                    return found;
+                    return Some(found);
                 }
             }
         }
-        found
+        Some(found)
     }
 
     /// Version, size and digest of a chunk.
@@ -497,10 +539,12 @@ impl ChunkStore {
         Ok(rebuilt)
     }
 
-    /// Chunks of all chains after `after`, tombstones left out.
+    /// Chunks of all chains after `after`, without tombstones that keep no blocks.
     pub fn chunks_after(&self, after: Option<(ChainId, ChunkId)>, limit: usize) -> Vec<(ChainId, ChunkId)> {
         let index = self.log.index.read();
-        let all = index.after(after).filter(|(_, _, entry)| !entry.removed);
+        let all = index
+            .after(after)
+            .filter(|(_, _, entry)| !entry.removed || entry.has_kept());
         all.take(limit).map(|(chain, chunk, _)| (chain, chunk)).collect()
     }
 
@@ -522,8 +566,14 @@ impl ChunkStore {
     }
 
     /// Adds runs to the staged copy; payload as in [`ChunkRead`].
-    pub fn install_part(&self, chunk: ChunkId, runs: &[BlockRun], payload: &Bytes) -> Result<(), StoreError> {
-        self.log.install_part(chunk, runs, payload)
+    pub fn install_part(
+        &self,
+        chunk: ChunkId,
+        pin: Option<SnapshotId>,
+        runs: &[BlockRun],
+        payload: &Bytes,
+    ) -> Result<(), StoreError> {
+        self.log.install_part(chunk, pin, runs, payload)
     }
 
     /// Replaces the chunk by its staged copy, all or nothing.
@@ -566,7 +616,8 @@ impl ChunkStore {
             };
             self.log.append_state(draft, |_, _, index| {
                 let entry = index.get(chunk)?;
-                (entry.is_gone() && entry.version == version).then(|| (Vec::new(), IndexChange::Drop))
+                // The head has seen the last snapshot of it go, even if this member has not.
+                (entry.is_purged() && entry.version == version).then(|| (Vec::new(), IndexChange::Drop))
             })?;
         }
         Ok(())

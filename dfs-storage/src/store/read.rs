@@ -1,6 +1,7 @@
 //! Reads blocks: takes their extents from the index and their bytes from the segments, and verifies
 //! every block's checksum.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use super::error::StoreError;
 use super::format::{CHECKSUM_BYTES, RECORD_HEADER_BYTES, blocks_of, data_bytes, first_rotten, payload_bytes};
 use super::index::{Extent, Health, Index, SegmentFile};
 use super::segments::segment_name;
-use super::types::{ChunkRead, DigestOf};
+use super::types::{ChunkRead, DigestOf, Selection};
 
 /// Blocks that a deep summary hashes at a time, which bounds its memory.
 const SUMMARY_BLOCKS: u32 = 256;
@@ -24,7 +25,12 @@ pub(super) struct Located {
     pub(super) extents: Vec<(Extent, Arc<SegmentFile>)>,
 }
 
-pub(super) fn locate(index: &Index, chunk: ChunkId, first: u32, end: u32) -> Result<Located, StoreError> {
+pub(super) fn locate(
+    index: &Index,
+    chunk: ChunkId,
+    selection: Selection,
+    blocks: Range<u32>,
+) -> Result<Located, StoreError> {
     let Some(entry) = index.get(chunk) else {
         return Ok(Located {
             version: ChunkVersion::NONE,
@@ -33,10 +39,11 @@ pub(super) fn locate(index: &Index, chunk: ChunkId, first: u32, end: u32) -> Res
     };
     let corrupt = |block| StoreError::Corrupt { chunk, block };
     if entry.health == Health::Incomplete {
-        return Err(corrupt(BlockIndex(first)));
+        return Err(corrupt(BlockIndex(blocks.start)));
     }
     let extents = entry
-        .within(first, end)
+        .select(selection, &blocks)
+        .into_iter()
         .map(|extent| {
             let segment = index
                 .segments
@@ -132,10 +139,11 @@ fn read_record(chunk: ChunkId, extent: &Extent, file: &SegmentFile) -> Result<By
 pub(super) fn read(
     index: &parking_lot::RwLock<Index>,
     chunk: ChunkId,
+    selection: Selection,
     first: BlockIndex,
     blocks: u32,
 ) -> Result<ChunkRead, StoreError> {
-    let located = locate(&index.read(), chunk, first.0, first.0.saturating_add(blocks))?;
+    let located = locate(&index.read(), chunk, selection, first.0..first.0.saturating_add(blocks))?;
     let runs = located.extents.iter().map(|(extent, _)| extent.run()).collect();
     let payload = match &located.extents[..] {
         [(extent, file)] if extent.blocks == extent.record_blocks => read_record(chunk, extent, file)?,
@@ -164,7 +172,7 @@ pub(super) fn summarize(
     chunk: ChunkId,
     digest: DigestOf,
 ) -> Result<ChunkSummary, StoreError> {
-    let located = match locate(&index.read(), chunk, 0, u32::MAX) {
+    let located = match locate(&index.read(), chunk, Selection::Present, 0..u32::MAX) {
         Ok(located) => located,
         Err(StoreError::Corrupt { block, .. }) => {
             return Ok(ChunkSummary {

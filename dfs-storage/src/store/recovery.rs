@@ -304,8 +304,7 @@ fn check_extents(index: &mut Index, report: &mut RecoveryReport) {
     let mut incomplete = Vec::new();
     for (_, chunk, entry) in index.after(None) {
         if entry
-            .extents
-            .iter()
+            .all_extents()
             .any(|extent| !index.segments.contains_key(&extent.sequence))
         {
             lost.push(chunk);

@@ -192,6 +192,7 @@ impl Replay {
                     header.cut
                 },
                 stamp: header.stamp,
+                generation: header.generation,
             },
             effect,
         });

@@ -5,7 +5,7 @@ use std::io;
 use dfs_disk::Disk;
 
 use super::error::StoreError;
-use super::format::{DATA_START, FORMAT_VERSION, Superblock, SuperblockFault};
+use super::format::{DATA_START, FILE_VERSION, Superblock, SuperblockFault};
 use super::segments::segment_slot;
 use super::types::StoreOptions;
 
@@ -83,12 +83,12 @@ pub(super) fn superblock(disk: &dyn Disk, options: &StoreOptions) -> Result<Supe
                 "the directory's superblock does not belong to a dfs store: choose another directory".into()
             }
             SuperblockFault::Version(version) => {
-                let remedy = if version > FORMAT_VERSION {
+                let remedy = if version > FILE_VERSION {
                     "use the newer program"
                 } else {
                     "empty the directory to rebuild from the peers, one node at a time"
                 };
-                format!("the store has format {version}, this program knows {FORMAT_VERSION}: {remedy}")
+                format!("the store has format {version}, this program knows {FILE_VERSION}: {remedy}")
             }
             SuperblockFault::Checksum => {
                 "the store's superblock is damaged: empty the directory to rebuild from the peers".into()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::BlockRun;
-use dfs_common::{ChunkId, ChunkVersion, ClusterId, StorageId, StoreId};
+use dfs_common::{ChunkId, ChunkVersion, ClusterId, LiveSnapshots, SnapshotId, SnapshotSlot, StorageId, StoreId};
 
 /// Size of a log segment. Large enough that the costs of headers, metadata syncs and file handles
 /// are negligible; small enough that compacting one is a short step.
@@ -147,4 +147,23 @@ pub enum DigestOf {
     Seals,
     /// The ciphertexts too.
     Data,
+}
+
+/// Which versions of a chunk's blocks are meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selection {
+    Present,
+    AsOf(SnapshotId),
+    /// Those of one mutation, also if only snapshots have them.
+    WrittenBy(ChunkVersion),
+    /// Every version of every block.
+    All,
+}
+
+impl Selection {
+    /// What a client's request means. `None`: its snapshot is gone.
+    #[must_use]
+    pub fn of(snapshot: Option<SnapshotSlot>, live: &LiveSnapshots) -> Option<Self> {
+        snapshot.map_or(Some(Self::Present), |slot| live.in_slot(slot).map(Self::AsOf))
+    }
 }

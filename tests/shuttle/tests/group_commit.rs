@@ -52,6 +52,7 @@ fn write(store: &ChunkStore, writer: u64, counter: u64) -> Result<(), StoreError
         level: Level::Quorum,
         cut: CutEpoch::NONE,
         stamp: HybridClock::default(),
+        generation: dfs_common::Generation::NONE,
     };
     let mutation = Mutation::Write {
         first: BlockIndex(0),

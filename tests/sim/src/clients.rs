@@ -191,6 +191,7 @@ impl World {
                 uncut_since: None,
                 cut: pending.cut,
                 mutation: mutation.clone(),
+                volume: dfs_common::VolumeId::DEFAULT,
             }),
             (Op::Read { .. }, _) => StorageRequest::Read {
                 chain,
@@ -201,6 +202,7 @@ impl World {
                 level,
                 not_before: self.clients[at].newest.get(&pending.chunk).copied().unwrap_or_default(),
                 session,
+                snapshot: None,
             },
             (Op::FileEnd { .. }, _) => StorageRequest::FileEnd {
                 chain,
@@ -226,6 +228,7 @@ impl World {
                 from: ChunkIndex(0),
                 cut: pending.cut,
                 session,
+                volume: dfs_common::VolumeId::DEFAULT,
             },
         }
     }

@@ -65,6 +65,7 @@ pub(super) fn send_payloads(target: &Target, at_once: usize, stop: &Stop) -> any
             last_length_bytes: u32::try_from(BLOCK_SIZE_BYTES)?,
             conditions: Vec::new(),
         },
+        volume: dfs_common::VolumeId::DEFAULT,
     });
     let payload = Bytes::from(vec![0; BLOCKS * (BLOCK_SIZE_BYTES + SEAL_SIZE_BYTES)]);
     ask_endlessly::<_, StorageResponse>(target, &target.servers("storage")?, at_once, (request, payload), stop)

@@ -17,10 +17,10 @@ mod view;
 use std::cell::Cell;
 use std::fmt;
 
-use dfs_common::access::Reason;
+use dfs_common::access::{DataPlace, Reason};
 use dfs_common::actor::{Actor, Scope};
 use dfs_common::wire::namespace::{AccessExplained, Attributes};
-use dfs_common::{CutEpoch, DataId, ErrorCode, InodeId, Permissions, Rights, SessionId, User};
+use dfs_common::{ErrorCode, InodeId, Permissions, Rights, SessionId, User};
 
 use refusal::{Lack, Refusal};
 pub(crate) use view::governing;
@@ -359,9 +359,6 @@ pub(crate) fn explain<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> OpRe
     })
 }
 
-/// What a capability is bound to.
-type DataPlace = (DataId, CutEpoch, dfs_common::ChainTableId);
-
 /// Whether the user may read and write the data of a file, and the file's truncation epoch.
 ///
 /// # Errors
@@ -374,6 +371,15 @@ pub(crate) fn data_rights<V: View>(checker: &Checker<'_, V>, inode: InodeId) -> 
     };
     match checker.data(inode, &row)? {
         (false, false) => Err(checker.denied("read or write", inode, Lack::Data)),
-        allowed => Ok((allowed, (data, cut, layout.table))),
+        allowed => Ok((
+            allowed,
+            DataPlace {
+                data,
+                cut,
+                table: layout.table,
+                volume: row.volume,
+                snapshot: None,
+            },
+        )),
     }
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use dfs_common::{ClusterId, NodeName, RoutingTable, Timestamp};
 
+use super::snapshots::Catalog;
 use super::trail::Audit;
 use crate::command::Outcome;
 use crate::name_hash::NameHash;
@@ -20,6 +21,7 @@ pub(super) struct Applier<'a, S: Store> {
     pub(super) hasher: &'a dyn NameHash,
     pub(super) counters: Counters,
     pub(super) routing: Cow<'a, RoutingTable>,
+    pub(super) snapshots: Cow<'a, Catalog>,
     pub(super) audit: &'a mut Audit,
     pub(super) cluster: ClusterId,
 }

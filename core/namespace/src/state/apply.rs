@@ -9,6 +9,7 @@ use super::applier::{Applier, Ask};
 use super::changes::Condition;
 use super::machine::State;
 use super::once;
+use super::snapshots::Catalog;
 use crate::command::{Command, CommandKind, Outcome};
 use crate::obstacle::OpError;
 use crate::rows::Counters;
@@ -24,15 +25,16 @@ impl<S: Store> State<S> {
     /// Errors of the store only. Nothing of the batch is visible then.
     pub fn apply(&self, commands: &[Command], position: &[u8]) -> Result<Vec<Outcome>, StoreError> {
         let (audit, parents) = &mut *self.applying.lock();
-        let (routing, before) = {
+        let (routing, snapshots, before) = {
             let cache = self.cache.read();
-            (Arc::clone(&cache.routing), cache.counters)
+            (Arc::clone(&cache.routing), Arc::clone(&cache.snapshots), cache.counters)
         };
         let mut applier = Applier {
             rows: Overlay::with_parents(&self.store, std::mem::take(parents)),
             hasher: self.hasher.as_ref(),
             counters: before,
             routing: Cow::Borrowed(routing.as_ref()),
+            snapshots: Cow::Borrowed(snapshots.as_ref()),
             audit,
             cluster: self.cluster,
         };
@@ -47,6 +49,10 @@ impl<S: Store> State<S> {
             Cow::Borrowed(_) => None,
             Cow::Owned(table) => Some(Arc::new(table)),
         };
+        let changed_snapshots = match applier.snapshots {
+            Cow::Borrowed(_) => None,
+            Cow::Owned(catalog) => Some(Arc::new(catalog.with_live_list())),
+        };
         let known_parents = applier.rows.take_parents();
         let mut batch = applier.rows.into_batch();
         counters.audit_segment = audit.store_into(&mut batch);
@@ -57,7 +63,7 @@ impl<S: Store> State<S> {
             super::routing_rows::change(&self.store, &mut batch, &routing, table)?;
         }
         batch.put(keys::POSITION.to_vec(), position.to_vec());
-        self.commit(batch, (counters, audit.records()), changed_routing)?;
+        self.commit(batch, (counters, audit.records()), changed_routing, changed_snapshots)?;
         *parents = known_parents;
         Ok(outcomes)
     }
@@ -67,6 +73,7 @@ impl<S: Store> State<S> {
         batch: Batch,
         (counters, records): (Counters, u64),
         routing: Option<Arc<RoutingTable>>,
+        snapshots: Option<Arc<Catalog>>,
     ) -> Result<(), StoreError> {
         let mut cache = self.cache.write();
         if let Some(shadow) = &mut cache.shadow {
@@ -77,6 +84,9 @@ impl<S: Store> State<S> {
         cache.records = records;
         if let Some(routing) = routing {
             cache.routing = routing;
+        }
+        if let Some(snapshots) = snapshots {
+            cache.snapshots = snapshots;
         }
         Ok(())
     }
@@ -116,7 +126,12 @@ impl<S: Store> Applier<'_, S> {
         if let Some(request) = once {
             once::remember(&mut self.rows, request, &outcome)?;
         }
-        self.rows.keep();
+        match kind {
+            // These hold for snapshots too: nobody could change the file before its length was found,
+            // and a key that is wrapped again is the same key.
+            CommandKind::FoundLength(_) | CommandKind::Keys(_) => self.rows.keep(),
+            _ => self.keep()?,
+        }
         Ok(outcome)
     }
 
@@ -205,6 +220,11 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::MoveKeys { server, place } => self.move_keys(*server, *place),
             CommandKind::BeginEvents => self.begin_events(),
             CommandKind::ChangeFeed(change) => self.change_feed(change),
+            CommandKind::BeginSnapshots(new) => self.begin_snapshots(new, time),
+            CommandKind::ConfirmSnapshots(ids) => self.confirm_snapshots(ids),
+            CommandKind::AbandonSnapshots => self.abandon_snapshots(),
+            CommandKind::ChangeSnapshots(change) => self.change_snapshots(change, time),
+            CommandKind::CollectSnapshots => self.collect_snapshots(),
             CommandKind::By { .. } | CommandKind::Once { .. } => {
                 Ok(Outcome::Administered(Err(ErrorCode::BadMessage.into())))
             }

@@ -85,7 +85,7 @@ impl<S: Store> Applier<'_, S> {
                 }
                 Done::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),
             }
-            self.rows.keep();
+            self.keep()?;
         }
         Ok(Outcome::Changes(answers))
     }
@@ -221,6 +221,7 @@ impl<S: Store> Applier<'_, S> {
         };
         let done = checked
             .and_then(|context| change::change(&mut self.rows, &mut self.counters, self.hasher, context, &request.op));
+        let done = done.and_then(|change| self.check_volume_stays(&change).map(|()| change));
         let answer = match done {
             Ok(change) => Ok(change),
             Err(OpError::Store(error)) => return Err(error),

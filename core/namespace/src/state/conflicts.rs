@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::conflict::{Conflict, ConflictEntry, ConflictId};
-use dfs_common::{DataId, InodeId};
+use dfs_common::{DataId, InodeId, Layout, VolumeId};
 
 use super::machine::State;
 use super::rows::PAGE_ROWS;
@@ -77,18 +77,21 @@ impl<S: Store> State<S> {
 
     /// The data ids of those inodes that are regular files.
     pub fn data_of(&self, inodes: &[InodeId]) -> Result<Vec<DataId>, StoreError> {
-        Ok(self.layouts_of(inodes)?.into_iter().map(|(data, _)| data).collect())
+        Ok(self.layouts_of(inodes)?.into_iter().map(|(data, ..)| data).collect())
     }
 
     /// Like [`Self::data_of`], with the layouts.
-    pub fn layouts_of(&self, inodes: &[InodeId]) -> Result<Vec<(DataId, dfs_common::Layout)>, StoreError> {
+    pub fn layouts_of(&self, inodes: &[InodeId]) -> Result<Vec<(DataId, Layout, VolumeId)>, StoreError> {
         let mut found = Vec::new();
         for &inode in inodes {
             let _cache = self.cache.read();
-            if let Some(crate::rows::Body::Regular { data, layout, .. }) =
-                crate::rows::InodeRow::get(&self.store, inode)?.map(|row| row.body)
+            if let Some(InodeRow {
+                body: Body::Regular { data, layout, .. },
+                volume,
+                ..
+            }) = InodeRow::get(&self.store, inode)?
             {
-                found.push((data, layout));
+                found.push((data, layout, volume));
             }
         }
         Ok(found)

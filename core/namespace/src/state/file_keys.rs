@@ -4,7 +4,7 @@
 //! a volume has a floor, no file there gets a key that is wrapped by a lower version. So one scan
 //! after that finds every file that needs such a version.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use dfs_common::wire::keys::{Announcement, FILE_KEYS_MAX, KeyOfFile, KeyReplacement};
@@ -13,6 +13,7 @@ use dfs_common::{InodeId, KekVersion, KeyRevision, VolumeId};
 use super::applier::Applier;
 use super::key_servers::kek_range;
 use super::machine::State;
+use super::snapshots::versions_of;
 use crate::command::{KeyCommand, Outcome};
 use crate::refusal::Refusal;
 use crate::rows::{Body, InodeRow};
@@ -21,7 +22,7 @@ use crate::volumes::kek_floor;
 
 /// Inodes that one page of a scan reads. Clients wait for it, and for the replacement of its keys.
 const SCANNED_MAX: usize = 32;
-const _: () = assert!(SCANNED_MAX <= FILE_KEYS_MAX, "one command replaces a page's keys");
+const _: () = assert!(2 * SCANNED_MAX <= FILE_KEYS_MAX, "one command replaces a page's keys");
 
 impl<S: Store> Applier<'_, S> {
     pub(super) fn change_keys(&mut self, command: &KeyCommand) -> Result<Outcome, StoreError> {
@@ -55,27 +56,40 @@ impl<S: Store> Applier<'_, S> {
         Ok(Outcome::Administered(Ok(())))
     }
 
-    /// Does nothing if the key has changed. A new key below the floor is refused, so that the old
+    /// Replaces it in snapshots too. Does nothing if the key has changed.
+    /// A new key below the floor is refused, so that the old
     /// version is not destroyed.
     fn replace_key(
         &mut self,
         KeyReplacement { inode, old, new }: &KeyReplacement,
     ) -> Result<dfs_common::Result<()>, StoreError> {
-        let Some(mut row) = InodeRow::get(&self.rows, *inode)? else {
-            return Ok(Ok(()));
-        };
-        let floor = kek_floor(&self.rows, row.volume)?;
-        let Body::Regular { key, .. } = &mut row.body else {
-            return Ok(Ok(()));
-        };
-        match new {
-            _ if key != old => return Ok(Ok(())),
-            Some(new) if new.version() < floor => return Ok(Err(Refusal::KekRetired(row.volume, floor).into())),
-            Some(new) if new.bytes.len() != old.bytes.len() => return Ok(Err(Refusal::KeyTooLong.into())),
-            Some(new) => key.clone_from(new),
-            None => key.bytes.clear(),
+        let present = InodeRow::get(&self.rows, *inode)?.map(|row| (None, row));
+        let mut rows: Vec<(Option<Vec<u8>>, InodeRow)> = present.into_iter().collect();
+        // Only saved rows say in which volume a purged file was.
+        let volumes: Vec<VolumeId> = rows
+            .first()
+            .map_or_else(|| self.snapshots.volumes().collect(), |(_, row)| vec![row.volume]);
+        for volume in volumes {
+            let saved = versions_of(&self.rows, volume, *inode..inode.next(), usize::MAX)?;
+            rows.extend(saved.into_iter().filter_map(|(key, _, row)| Some((Some(key), row?))));
         }
-        self.rows.put(keys::inode(*inode), row.encode()?);
+        for (saved_as, mut row) in rows {
+            let floor = kek_floor(&self.rows, row.volume)?;
+            let Body::Regular { key, .. } = &mut row.body else {
+                continue;
+            };
+            match new {
+                _ if key != old => continue,
+                Some(new) if new.version() < floor => return Ok(Err(Refusal::KekRetired(row.volume, floor).into())),
+                Some(new) if new.bytes.len() != old.bytes.len() => return Ok(Err(Refusal::KeyTooLong.into())),
+                Some(new) => key.clone_from(new),
+                None => key.bytes.clear(),
+            }
+            match saved_as {
+                Some(key) => self.rows.put(key, store::encode(&Some(row.encode()?))?),
+                None => self.rows.put(keys::inode(*inode), row.encode()?),
+            }
+        }
         Ok(Ok(()))
     }
 }
@@ -118,8 +132,7 @@ impl<S: Store> State<S> {
     }
 
     pub fn key_of(&self, inode: InodeId) -> Result<Option<KeyOfFile>, StoreError> {
-        let _cache = self.cache.read();
-        Ok(InodeRow::get(&self.store, inode)?.and_then(|row| key_of(inode, row)))
+        Ok(self.row_of(inode)?.and_then(|row| key_of(inode.original(), row)))
     }
 
     /// One page of the files whose keys these versions wrap, and the inodes that are left. Those
@@ -133,17 +146,36 @@ impl<S: Store> State<S> {
         let cache = self.cache.read();
         let end = inodes.end.min(cache.counters.next_inode);
         let from = inodes.start.min(end);
-        let rows = self.store.scan(&keys::inode(from), &keys::inode(end), SCANNED_MAX)?;
+        let present = self.store.scan(&keys::inode(from), &keys::inode(end), SCANNED_MAX)?;
+        let saved = versions_of(&self.store, volume, from..end, SCANNED_MAX)?;
+        // A page ends where the shorter of the two scans does. All versions of a file have one key,
+        // but the last one that was read may be an absence.
+        let last_present = present.get(SCANNED_MAX - 1).and_then(|(key, _)| keys::inode_of(key));
+        let last = last_present
+            .into_iter()
+            .chain(saved.get(SCANNED_MAX - 1).map(|(_, inode, _)| *inode))
+            .min();
+        let rest = last
+            .map(|last| versions_of(&self.store, volume, last..last.next(), usize::MAX))
+            .transpose()?;
         drop(cache);
-        let (mut files, mut left) = (Vec::new(), None);
-        for (key, value) in rows {
-            let Some(inode) = keys::inode_of(&key) else { continue };
-            let is_wanted = |file: &KeyOfFile| {
-                file.volume == volume && !file.key.bytes.is_empty() && versions.contains(&file.key.version())
-            };
-            files.extend(key_of(inode, store::decode(&key, &value)?).filter(is_wanted));
-            left = Some(inode.next()..end);
+        let mut rows: Vec<(InodeId, InodeRow)> = saved
+            .into_iter()
+            .chain(rest.into_iter().flatten())
+            .filter_map(|(_, inode, row)| Some((inode, row?)))
+            .collect();
+        for (key, value) in present {
+            rows.extend(keys::inode_of(&key).zip(Some(store::decode(&key, &value)?)));
         }
-        Ok((files, left))
+        let is_wanted = |file: &KeyOfFile| {
+            let is_in_page = last.is_none_or(|last| file.inode <= last);
+            is_in_page && file.volume == volume && !file.key.bytes.is_empty() && versions.contains(&file.key.version())
+        };
+        let files = rows
+            .into_iter()
+            .filter_map(|(inode, row)| key_of(inode, row))
+            .filter(is_wanted);
+        let files: BTreeMap<InodeId, KeyOfFile> = files.map(|file| (file.inode, file)).collect();
+        Ok((files.into_values().collect(), last.map(|last| last.next()..end)))
     }
 }

@@ -5,14 +5,17 @@ use std::sync::Arc;
 
 use dfs_audit::Head;
 use dfs_common::access::FIRST_USER;
+use dfs_common::wire::meta::UpdateId;
 use dfs_common::wire::routing::Changes;
-use dfs_common::{AccessEpoch, ClusterId, InodeId, RoutingTable, SessionId, Timestamp, UserId, VolumeId};
+use dfs_common::{AccessEpoch, ClusterId, InodeId, NodeName, RoutingTable, SessionId, Timestamp, UserId, VolumeId};
 use parking_lot::{Mutex, RwLock};
 
 use super::routing_rows;
 use super::rows::{FORMAT_VERSION, FormatRow};
 use super::shadow::Shadow;
+use super::snapshots::Catalog;
 use super::trail::Audit;
+use crate::command::Outcome;
 use crate::home::Home;
 use crate::name_hash::NameHash;
 use crate::rows::{Body, Counters, InodeRow};
@@ -32,6 +35,7 @@ pub struct Counts {
 #[derive(Debug)]
 pub(super) struct Cache {
     pub(super) routing: Arc<RoutingTable>,
+    pub(super) snapshots: Arc<Catalog>,
     pub(super) counters: Counters,
     /// The number of records that the audit trail has ever had.
     pub(super) records: u64,
@@ -101,6 +105,12 @@ impl<S: Store> State<S> {
             orphans: counters.orphans,
             sessions: counters.sessions,
         }
+    }
+
+    /// The outcome of an update that has been carried out.
+    pub fn outcome_of(&self, id: UpdateId, asker: NodeName) -> Result<Option<Outcome>, StoreError> {
+        let _cache = self.cache.read();
+        super::once::outcome(&self.store, id, asker)
     }
 
     /// The store, for tools and tests.
@@ -184,6 +194,7 @@ pub(super) fn load<S: Store>(rows: &S, cluster: ClusterId) -> Result<Cache, Stor
         routing: Arc::new(routing_rows::read(rows)?.ok_or_else(|| missing("routing table"))?),
         records: Audit::load(rows, &counters)?.records(),
         counters,
+        snapshots: Arc::new(Catalog::load(rows)?),
         shadow: None,
     })
 }

@@ -34,6 +34,7 @@ mod routing_rows;
 mod rows;
 mod sessions;
 mod shadow;
+mod snapshots;
 mod tokens;
 mod trail;
 mod trash;

@@ -1,7 +1,7 @@
 //! Answers questions about the namespace.
 
 use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead, StatFs};
-use dfs_common::{InodeId, SequenceNumber, SessionId, ValidName};
+use dfs_common::{ErrorCode, InodeId, SequenceNumber, SessionId, ValidName};
 
 use super::machine::State;
 use super::rows::Orphan;
@@ -25,6 +25,9 @@ impl<S: Store> State<S> {
         reads: &[NamespaceRead],
         usage: StatFs,
     ) -> Result<Vec<dfs_common::Result<NamespaceAnswer>>, Obstacle> {
+        if reads.iter().any(|read| read.subject().snapshot().is_some()) {
+            return reads.iter().map(|read| self.read_one(asker, read, usage)).collect();
+        }
         let cache = self.cache.read();
         let user = match answer_or_obstacle(users::user_of(&self.store, &cache.counters, asker))? {
             Ok(user) => user,
@@ -50,6 +53,27 @@ impl<S: Store> State<S> {
                 })
             })
             .collect()
+    }
+
+    fn read_one(
+        &self,
+        asker: SessionId,
+        read: &NamespaceRead,
+        usage: StatFs,
+    ) -> Result<dfs_common::Result<NamespaceAnswer>, Obstacle> {
+        let inode = read.subject();
+        if inode.snapshot().is_none() || matches!(read, NamespaceRead::StatFs { .. }) {
+            let inode = self.root_for(inode);
+            return Ok(self
+                .read(asker, &[read.about(inode)], usage)?
+                .pop()
+                .unwrap_or_else(|| Err(ErrorCode::Internal.into())));
+        }
+        let user = {
+            let cache = self.cache.read();
+            users::user_of(&self.store, &cache.counters, asker)
+        };
+        answer_or_obstacle(user.and_then(|user| self.read_snapshot((asker, user.as_ref()), read)))
     }
 
     /// The inode at a path from `top`, and the session that holds it.

@@ -1,15 +1,15 @@
 //! The sessions that exist.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use dfs_common::wire::meta::LiveSessions;
 use dfs_common::{AccessEpoch, SessionId, Timestamp, UserId};
 
-use super::machine::State;
+use super::machine::{Cache, State};
 use super::rows::{PAGE_ROWS, SessionRow};
 use super::users::access_key;
 use crate::locked::locked_files;
-use crate::rows::Counters;
 use crate::store::{self, Store, StoreError, for_each_row, keys};
 
 /// A session as the state records it.
@@ -25,10 +25,19 @@ pub struct SessionInfo {
 }
 
 /// See [`State::sessions_version`].
-pub type SessionsVersion = (SessionId, u64, AccessEpoch);
+pub type SessionsVersion = (SessionId, u64, AccessEpoch, u64);
 
-const fn version(counters: &Counters) -> SessionsVersion {
-    (counters.next_session, counters.sessions, counters.access_epoch)
+fn version(
+    Cache {
+        counters, snapshots, ..
+    }: &Cache,
+) -> SessionsVersion {
+    (
+        counters.next_session,
+        counters.sessions,
+        counters.access_epoch,
+        snapshots.live.revision,
+    )
 }
 
 impl<S: Store> State<S> {
@@ -55,7 +64,7 @@ impl<S: Store> State<S> {
     /// Identifies the present list of live sessions. Session ids are never used again, so the next
     /// id and the number of live sessions differ from those of every earlier list.
     pub fn sessions_version(&self) -> SessionsVersion {
-        version(&self.cache.read().counters)
+        version(&self.cache.read())
     }
 
     /// The live sessions, with their [`Self::sessions_version`].
@@ -72,13 +81,14 @@ impl<S: Store> State<S> {
         let access = access_key(&self.store, &cache.counters)?;
         let revoked = super::revoked::read(&self.store)?;
         Ok((
-            version(&cache.counters),
+            version(&cache),
             LiveSessions {
                 next,
                 live,
                 access,
                 revoked,
                 key_servers: super::key_servers::moved(&self.store)?,
+                snapshots: Arc::clone(&cache.snapshots.live),
             },
         ))
     }

@@ -9,6 +9,7 @@ use super::machine::State;
 use super::tokens::{Reader, actor_of};
 use crate::access::Checker;
 use crate::obstacle::{OpError, OpResult, answer_or_obstacle};
+use crate::refusal::Refusal;
 use crate::rows::{Body, DentryRow, InodeRow};
 use crate::store::keys::{self, Slot};
 use crate::store::{self, Store};
@@ -29,6 +30,9 @@ impl<S: Store> State<S> {
             let _cache = self.cache.read();
             actor_of(&self.store, reader)?.map(|(_, actor)| actor)
         };
+        if unread.iter().any(|it| it.directory.snapshot().is_some()) {
+            return Err(Refusal::InSnapshot.into());
+        }
         let mut page = UsagePage {
             unread,
             ..UsagePage::default()

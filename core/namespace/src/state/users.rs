@@ -151,12 +151,16 @@ impl<S: Store> State<S> {
     /// # Errors
     /// An obstacle that must be removed first.
     pub fn capability(&self, session: SessionId, inode: InodeId) -> Result<dfs_common::Result<Capability>, Obstacle> {
-        let cache = self.cache.read();
-        let (rows, counters) = (&self.store, &cache.counters);
         answer_or_obstacle((|| {
+            let cache = self.cache.read();
+            let (rows, counters) = (&self.store, &cache.counters);
             let (id, user) = user_of(rows, counters, session)?.ok_or(Refusal::Host)?;
-            let (allowed, data) = data_rights(&Checker::new(rows, self.hasher.as_ref(), session, &user), inode)?;
             let key = access_key(rows, counters)?.ok_or(Refusal::Host)?;
+            if inode.snapshot().is_some() {
+                drop(cache);
+                return Ok(key.grant(id, session, self.snapshot_data(session, &user, inode)?, (true, false)));
+            }
+            let (allowed, data) = data_rights(&Checker::new(rows, self.hasher.as_ref(), session, &user), inode)?;
             Ok(key.grant(id, session, data, allowed))
         })())
     }

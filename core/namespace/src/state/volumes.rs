@@ -99,8 +99,7 @@ impl<S: Store> State<S> {
 
     /// `None`: there is no such inode.
     pub fn volume_of(&self, inode: InodeId) -> Result<Option<VolumeId>, StoreError> {
-        let _cache = self.cache.read();
-        Ok(InodeRow::get(&self.store, inode)?.map(|row| row.volume))
+        Ok(self.row_of(inode)?.map(|row| row.volume))
     }
 
     /// Whether an inode that this change makes in the directory would exceed a limit now.

@@ -24,6 +24,11 @@
 //! | `m` 0x12 | the routing table's version and settings |
 //! | `m` 0x13 | since which record the trail describes events, and whether it records writes |
 //! | `m` 0x14 | all feeds |
+//! | `m` 0x15 | the next snapshot's number, and the revision of their list |
+//! | `m` 0x16 | schedules of snapshots, the state of backups, and that of a standby |
+//! | `Z` snapshot(8) | a snapshot |
+//! | `S` volume(4) key snapshot(4) | the row with that key as the snapshot has it, if any |
+//! | `U` snapshot(4) key | empty: there is such a saved row |
 //! | `P` directory(8) record(8) | where the directory was until that record, and its row |
 //! | `Q` segment(8) record(8) directory(8) | empty: that row goes with this segment of the trail |
 //! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
@@ -65,7 +70,8 @@
 use dfs_common::conflict::ConflictId;
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{
-    Account, DataId, InodeId, Owner, SequenceNumber, SessionId, Timestamp, TokenId, TrashId, UserId, VolumeId,
+    Account, DataId, InodeId, Owner, SequenceNumber, SessionId, SnapshotId, Timestamp, TokenId, TrashId, UserId,
+    VolumeId,
 };
 
 pub const FORMAT: [u8; 2] = [b'm', 0];
@@ -90,6 +96,8 @@ pub const AUDIT_DAYS: [u8; 2] = [b'm', 0x11];
 pub const ROUTING_HEAD: [u8; 2] = [b'm', 0x12];
 pub const EVENTS: [u8; 2] = [b'm', 0x13];
 pub const FEEDS: [u8; 2] = [b'm', 0x14];
+pub const SNAPSHOT_HEAD: [u8; 2] = [b'm', 0x15];
+pub const PROTECTION: [u8; 2] = [b'm', 0x16];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
@@ -419,6 +427,34 @@ pub fn departure_marks(segments: &std::ops::Range<u64>) -> (Vec<u8>, Vec<u8>) {
 /// The key of the departure that a mark stands for.
 pub fn marked_departure(mark: &[u8]) -> Option<Vec<u8>> {
     Some([b"P", mark.get(17..25)?, mark.get(9..17)?].concat())
+}
+
+pub fn snapshot(id: SnapshotId) -> Vec<u8> {
+    key(b'Z', id.0.into())
+}
+
+/// Sorts before every saved version of the row.
+pub fn saved_rows(volume: VolumeId, key: &[u8]) -> Vec<u8> {
+    [&[b'S'][..], &volume.0.to_be_bytes(), key].concat()
+}
+
+pub fn saved(volume: VolumeId, key: &[u8], id: SnapshotId) -> Vec<u8> {
+    [&saved_rows(volume, key)[..], &id.0.to_be_bytes()].concat()
+}
+
+/// The original key and the snapshot in the key of a saved row.
+pub fn split_saved(key: &[u8]) -> Option<(&[u8], SnapshotId)> {
+    let (original, id) = key.get(5..)?.split_last_chunk()?;
+    Some((original, SnapshotId(u32::from_be_bytes(*id))))
+}
+
+pub fn saved_mark(id: SnapshotId, key: &[u8]) -> Vec<u8> {
+    [&[b'U'][..], &id.0.to_be_bytes(), key].concat()
+}
+
+/// The original key in a mark.
+pub fn marked_key(mark: &[u8]) -> &[u8] {
+    mark.get(5..).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -144,6 +144,15 @@ impl<'a, S: Rows + ?Sized> Overlay<'a, S> {
         changed.collect()
     }
 
+    /// Like [`Self::changed`], without reading anything.
+    pub(crate) fn changed_keys(&self, kind: u8) -> impl Iterator<Item = &Vec<u8>> {
+        self.current
+            .range(&[kind], &[kind + 1])
+            .map(|(key, _)| key)
+            .collect::<Vec<_>>()
+            .into_iter()
+    }
+
     /// The value of a row before the present command.
     pub(crate) fn before(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         match self.kept.get(key) {

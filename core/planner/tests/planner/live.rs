@@ -64,6 +64,7 @@ fn cluster(storage: u32, machine: impl Fn(u32) -> u8) -> ClusterStatus {
         locked_out: [].into(),
         unconfirmed: Vec::new(),
         short_trail: None,
+        overdue: Vec::new(),
         late_feeds: std::collections::BTreeMap::new(),
         slow_links: Vec::new(),
     }

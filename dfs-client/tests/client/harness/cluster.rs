@@ -363,6 +363,7 @@ impl Cluster {
                 from,
                 cut,
                 session,
+                ..
             } => {
                 let info = self.admit(node, chain, epoch, session, Some(Level::One))?;
                 self.wake(&info);
@@ -388,6 +389,7 @@ impl Cluster {
                 data: id,
                 from,
                 wanted,
+                ..
             } => {
                 self.admit(node, chain, epoch, SessionId::SYSTEM, Some(Level::One))?;
                 let runs = self.data(chain, |data| Ok(data.file_runs(id, from, wanted)))?;

@@ -22,7 +22,8 @@ const fn purpose(request: &MetaRequest) -> &'static str {
             "hold inodes"
         }
         MetaRequest::AwaitedLock(_) => "lock files",
-        MetaRequest::WriteLease(_) => "write to files",
+        MetaRequest::WriteLease(_) | MetaRequest::Paused(_) => "write to files",
+        MetaRequest::Snapshots(_) => "list and compare snapshots",
         MetaRequest::Running { .. } => "run programs",
         MetaRequest::CallBack(_) | MetaRequest::CallbackDone(_) => "share files",
         MetaRequest::Read { .. }
@@ -47,6 +48,7 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::WriteLease(_)
             | MetaRequest::CallBack(_)
             | MetaRequest::CallbackDone(_)
+            | MetaRequest::Paused(_)
             | MetaRequest::Changes(_)
             | MetaRequest::Reserve { .. }
             | MetaRequest::Release(_)
@@ -89,6 +91,7 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::WriteLease(_)
             | MetaRequest::CallBack(_)
             | MetaRequest::CallbackDone(_)
+            | MetaRequest::Paused(_)
             | MetaRequest::Running { .. }
             | MetaRequest::AwaitedLock(_)
             | MetaRequest::Capability { .. }
@@ -98,6 +101,7 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
             | MetaRequest::Volumes
+            | MetaRequest::Snapshots(_)
             | MetaRequest::Quotas { .. }
             | MetaRequest::Audit(AuditRequest::Refused { .. })
             | MetaRequest::Sessions

@@ -65,7 +65,7 @@ impl Gate {
 
     /// The endpoint then closes the connections of invalid certificates, and accepts no new ones.
     pub(crate) fn admit(&self, shared: &Shared, peer: &PeerIdentity) -> Result<()> {
-        let (_, _, epoch) = shared.state.sessions_version();
+        let (_, _, epoch, _) = shared.state.sessions_version();
         if self.epoch.load(Ordering::Acquire) != epoch.0 {
             self.endpoint.refuse(&shared.state.revoked()?);
             self.endpoint.hear_key_servers(&shared.state.moved_key_servers()?);

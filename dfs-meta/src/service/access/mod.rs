@@ -5,5 +5,6 @@ pub(crate) mod certificates;
 pub(crate) mod expiring;
 pub(crate) mod key_reports;
 pub(crate) mod keys;
+pub(super) mod standby;
 pub(crate) mod tokens;
 pub(crate) mod users;

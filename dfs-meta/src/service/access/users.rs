@@ -74,6 +74,7 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         MetaRequest::WriteLease(request) => Some(request.session),
         MetaRequest::CallBack(request) => Some(request.session),
         MetaRequest::CallbackDone(done) => Some(done.session),
+        MetaRequest::Paused(paused) => Some(paused.session),
         MetaRequest::AwaitedLock(awaited) => Some(awaited.lock.owner.session),
         _ => None,
     }

@@ -5,6 +5,7 @@
 
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update};
+use dfs_common::wire::snapshots::Overdue;
 use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, MemberState, MetaId};
 use dfs_consensus::ConsensusStatus;
 use dfs_metrics::{MetadataRequest, Reading, Readings};
@@ -98,6 +99,7 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
             readings.set(Reading::FeedsBehind, behind as f64);
             readings.set(Reading::FeedLagSeconds, lag_seconds.unwrap_or(0).into());
         }
+        read_protection(shared, readings);
         read_key_service(shared, engine.leadership.term, readings);
     }
 }
@@ -179,4 +181,12 @@ fn read_key_service(shared: &Shared, term: u64, readings: &mut Readings) {
     if let Some(lost) = &leader.lost {
         readings.set(Reading::FilesWithoutKey, lost.values().flatten().sum::<u64>() as f64);
     }
+}
+
+fn read_protection(shared: &Shared, readings: &mut Readings) {
+    let overdue = shared.state.overdue(shared.clock.command_time());
+    let late = overdue.iter().filter(|it| matches!(it, Overdue::Snapshot(_))).count();
+    readings.set(Reading::Snapshots, shared.state.snapshots().len() as f64);
+    readings.set(Reading::SnapshotsLate, late as f64);
+    readings.set(Reading::BackupsOld, (overdue.len() - late) as f64);
 }

@@ -255,6 +255,7 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         unconfirmed: Vec::new(),
         short_trail: short_trail(shared)?,
         late_feeds: late_feeds(shared)?,
+        overdue: shared.state.overdue(shared.clock.command_time()),
         slow_links: soft.slow_links,
         expiring: shared.expiring.lock().list(shared.clock.command_time()),
         cluster: shared.cluster,

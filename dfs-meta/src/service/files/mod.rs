@@ -4,5 +4,6 @@ pub(crate) mod conflicts;
 pub(crate) mod events;
 pub(crate) mod namespace;
 pub(crate) mod sessions;
+pub(super) mod snapshots;
 pub(crate) mod trash;
 pub(crate) mod volumes;

@@ -96,6 +96,15 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
     if let (Ok(NamespaceChange::Entry { held: true, .. }), Some(epoch)) = (&made.outcome, epoch) {
         shared.leases(|table, _| table.note_writer(Hold { session, epoch }))?;
     }
+    if let Ok(
+        NamespaceChange::Entry {
+            attributes, held: true, ..
+        }
+        | NamespaceChange::CutBegun { attributes, .. },
+    ) = &made.outcome
+    {
+        shared.admit_writer(session, attributes.volume).await?;
+    }
     if let Some((inode, lock, _)) = lock.filter(|_| made.outcome.is_ok()) {
         shared.lock_queue.lock().got(inode, &lock);
     }

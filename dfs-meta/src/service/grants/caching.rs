@@ -334,6 +334,10 @@ impl Shared {
         if request.wanted.is_empty() || !self.leases(|table, _| table.is_current(&request))? {
             return Ok(None);
         }
+        let volumes = request.wanted.iter().map(|&inode| self.state.volume_of(inode));
+        for volume in volumes.collect::<Result<BTreeSet<_>, _>>()?.into_iter().flatten() {
+            self.admit_writer(request.session, volume).await?;
+        }
         self.outwait_holds(request.session, &request.wanted, until).await?;
         let claimed = self
             .claim(request.session, Access::Write, &request.wanted, until)

@@ -50,6 +50,7 @@ impl Shared {
         self.note_volumes(hold.session, &held);
         self.leases(|table, _| table.note_writer(hold))?;
         let attributes = held.remove(0);
+        self.admit_writer(hold.session, attributes.volume).await?;
         // From now on only this session changes the names.
         let is_complete = attributes.length_bytes <= HELD_TOGETHER as u64 * DIRECTORY_ENTRY_BYTES;
         let names = if is_complete {

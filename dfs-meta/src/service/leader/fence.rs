@@ -89,6 +89,19 @@ impl Fence {
         serving.iter().all(has)
     }
 
+    /// Which of these nodes have a list or a newer one. `None` stands for the newest, which is returned.
+    pub(in crate::service) fn confirmations(
+        &self,
+        list: Option<Revision>,
+        nodes: &[StorageId],
+    ) -> (Revision, Vec<(StorageId, bool)>) {
+        let list = list.unwrap_or(self.revision);
+        (
+            list,
+            nodes.iter().map(|&node| (node, self.is_known(list, &[node]))).collect(),
+        )
+    }
+
     /// Of the inodes that no live session holds open, returns those that no ended session can reach
     /// either. Each call must pass all such inodes.
     pub(in crate::service) fn purgeable(&mut self, unused: &[InodeId], serving: &[StorageId]) -> Vec<InodeId> {
@@ -124,6 +137,7 @@ mod tests {
             access: None,
             revoked: std::collections::BTreeMap::new(),
             key_servers: [].into(),
+            snapshots: std::sync::Arc::default(),
         }
     }
 

@@ -7,6 +7,7 @@ pub(super) mod expire;
 pub(super) mod health;
 pub(super) mod nodes;
 pub(super) mod purge;
+pub(super) mod snapshots;
 pub(super) mod trash;
 
 use std::future::Future;

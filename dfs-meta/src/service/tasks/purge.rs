@@ -58,7 +58,7 @@ const AGAIN_MAX: usize = 4_096;
 #[derive(Debug)]
 pub(in crate::service) struct Purge;
 
-type File = (DataId, Layout);
+type File = (DataId, Layout, VolumeId);
 
 /// Batches of purged files, the oldest first.
 #[derive(Debug, Default)]
@@ -216,13 +216,13 @@ async fn once(shared: &Arc<Shared>, purged: &mut Purged, window: &mut Window) ->
 /// Removes the chunks on every chain that may have some, whatever the file's length was.
 async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[File]) -> Result<()> {
     let routing = Arc::clone(&shared.routing.borrow());
-    let mut chains: BTreeMap<ChainId, Vec<DataId>> = BTreeMap::new();
-    for (data, layout) in data_ids {
+    let mut chains: BTreeMap<(ChainId, VolumeId), Vec<DataId>> = BTreeMap::new();
+    for (data, layout, volume) in data_ids {
         // The files were read from a state that may be newer than this copy of its table.
         let table = routing.tables.get(&layout.table).ok_or(ErrorCode::StaleEpoch)?;
         layout
             .chains(table)
-            .for_each(|chain| chains.entry(chain).or_default().push(*data));
+            .for_each(|chain| chains.entry((chain, *volume)).or_default().push(*data));
     }
     let mut calls = JoinSet::new();
     let mut chains = chains.into_iter();
@@ -243,7 +243,7 @@ async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[File]) -> Result<()
     }
 }
 
-async fn remove_on(shared: &Shared, chain: ChainId, data_ids: Vec<DataId>) -> Result<()> {
+async fn remove_on(shared: &Shared, (chain, volume): (ChainId, VolumeId), data_ids: Vec<DataId>) -> Result<()> {
     let mut routing = shared.routing.clone();
     let mut last: Error = RequestError::NoMember(chain).into();
     for attempt in 0..ATTEMPTS {
@@ -264,6 +264,7 @@ async fn remove_on(shared: &Shared, chain: ChainId, data_ids: Vec<DataId>) -> Re
             from: ChunkIndex(0),
             cut: CutEpoch::GONE,
             session: SessionId::SYSTEM,
+            volume,
         };
         last = match shared.storage.call(head, address, &request, CALL_DEADLINE).await {
             Ok(StorageResponse::RangeRemoved { .. }) => return Ok(()),

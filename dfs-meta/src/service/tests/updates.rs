@@ -35,6 +35,8 @@ const fn kind(update: &Update) -> usize {
         Update::SetAuditDays(_) => 16,
         Update::RecordKeyEvent { .. } => 17,
         Update::ChangeFeed(_) => 18,
+        Update::CreateSnapshots(..) => 19,
+        Update::ChangeSnapshots(_) => 20,
     }
 }
 

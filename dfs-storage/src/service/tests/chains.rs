@@ -167,6 +167,7 @@ async fn a_write_may_depend_on_nothing_having_been_cut() {
                     version: ChunkVersion::NONE,
                 }],
             ),
+            volume: dfs_common::VolumeId::DEFAULT,
         });
         let payload = Bytes::from(vec![7; SEAL_SIZE_BYTES + BLOCK_SIZE_BYTES]);
         let head = cluster.chain().head().unwrap();

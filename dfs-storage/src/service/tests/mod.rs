@@ -364,6 +364,7 @@ impl Cluster {
                 uncut_since: None,
                 cut: dfs_common::CutEpoch::NONE,
                 mutation: mutation.clone(),
+                volume: dfs_common::VolumeId::DEFAULT,
             });
             match self
                 .call(chain.head().unwrap(), &request, std::slice::from_ref(&payload))
@@ -390,6 +391,7 @@ impl Cluster {
             level: Level::One,
             not_before,
             session: dfs_common::SessionId::SYSTEM,
+            snapshot: None,
         };
         loop {
             match self.call(from, &request, &[]).await {
@@ -430,6 +432,7 @@ impl Cluster {
             level: Level::One,
             not_before: ChunkVersion::NONE,
             session: dfs_common::SessionId::SYSTEM,
+            snapshot: None,
         };
         self.call(StorageId(from), &request, &[]).await
     }

@@ -17,6 +17,7 @@ fn write_at(chain: &ChainInfo, chunk: ChunkId, session: u64, sequence: u64, cut:
         uncut_since: None,
         cut,
         mutation: write(0, 1, Vec::new()),
+        volume: dfs_common::VolumeId::DEFAULT,
     });
     (request, Bytes::from(vec![7; SEAL_SIZE_BYTES + BLOCK_SIZE_BYTES]))
 }
@@ -29,6 +30,7 @@ fn remove_range(chain: &ChainInfo, chunk: ChunkId, session: SessionId, cut: CutE
         from: ChunkIndex(0),
         cut,
         session,
+        volume: dfs_common::VolumeId::DEFAULT,
     }
 }
 
@@ -42,6 +44,7 @@ fn read_at(chain: &ChainInfo, chunk: ChunkId, level: Level, session: u64) -> Sto
         level,
         not_before: ChunkVersion::NONE,
         session: SessionId(session),
+        snapshot: None,
     }
 }
 
@@ -84,6 +87,7 @@ async fn an_evicted_session_is_refused() {
         access: None,
         revoked: std::collections::BTreeMap::new(),
         key_servers: [].into(),
+        snapshots: std::sync::Arc::default(),
     };
     *cluster.meta.sessions.lock() = list.clone();
     // Wait until every node has reported that it knows the list.
@@ -196,6 +200,7 @@ async fn only_members_of_a_chain_get_copies_of_its_chunks() {
         chunk,
         first: BlockIndex(0),
         blocks: 1,
+        written_by: None,
     };
     let requests = [copy, StorageRequest::ChunkState { chain, chunk }];
     for (node, expected) in [(3, None), (OUTSIDER, Some(ErrorCode::Unauthorized))] {

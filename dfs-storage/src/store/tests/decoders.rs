@@ -95,6 +95,7 @@ fn header(kind: Kind, meta: &[u8], payload_length_bytes: u32) -> RecordHeader {
         last_length_bytes: 100,
         meta_length_bytes: meta.len() as u32,
         payload_length_bytes,
+        generation: dfs_common::Generation::NONE,
     }
 }
 

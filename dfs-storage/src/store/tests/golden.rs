@@ -74,6 +74,7 @@ fn record_header() {
         last_length_bytes: 100,
         meta_length_bytes: 4,
         payload_length_bytes: 128,
+        generation: dfs_common::Generation::NONE,
     };
     let mut bytes = header.encode(Sequence(9), 4096, &meta).to_vec();
     assert_eq!(

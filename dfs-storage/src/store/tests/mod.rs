@@ -80,6 +80,7 @@ fn origin(n: u64) -> Origin {
             wall: Timestamp::from_nanos(1_000 + n.cast_signed()),
             logical: n as u32 % 7,
         },
+        generation: dfs_common::Generation::NONE,
     }
 }
 
@@ -264,6 +265,7 @@ fn step(store: &ChunkStore, model: &mut Model, op: &Op, n: u64) -> Result<(), St
                 cut: CutEpoch(n),
                 stamp: origin(n + 1).stamp,
                 requests: vec![remembered(1, version(1)), remembered(n, v)],
+                pins: Vec::new(),
             };
             store.install_finish(chain(*which), chunk(*which), v, &entry.memory)?;
             model.insert(*which, entry);

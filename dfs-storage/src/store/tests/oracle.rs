@@ -138,7 +138,7 @@ fn digests_do_not_depend_on_how_a_chunk_came_to_be() {
     b.install_begin(chain(0), chunk(0)).unwrap();
     for first in 0..8 {
         let part = a.read(chunk(0), BlockIndex(first), 1).unwrap();
-        b.install_part(chunk(0), &part.runs, &part.payload).unwrap();
+        b.install_part(chunk(0), None, &part.runs, &part.payload).unwrap();
     }
     b.install_finish(chain(0), chunk(0), version(2), &ChunkMemory::default())
         .unwrap();

@@ -382,6 +382,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         uncut_since: None,
         cut: CutEpoch::NONE,
         mutation: Mutation::Remove,
+        volume: dfs_common::VolumeId::DEFAULT,
     });
     let from = ChunkIndex(0);
     let remove = |cut| StorageRequest::RemoveRange {
@@ -391,6 +392,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         from,
         cut,
         session,
+        volume: dfs_common::VolumeId::DEFAULT,
     };
     for (what, request) in [
         ("remove a chunk", overwrite),
@@ -421,6 +423,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
                 chunk,
                 first: BlockIndex(0),
                 blocks: 1,
+                written_by: None,
             },
         ),
         ("see a chunk like a node", StorageRequest::ChunkState { chain, chunk }),
@@ -477,6 +480,7 @@ fn a_chunk_is_changed_only_through_its_own_chain() {
                 uncut_since: None,
                 cut: CutEpoch::NONE,
                 mutation: Mutation::Remove,
+                volume: dfs_common::VolumeId::DEFAULT,
             });
             assert_eq!(it.storage(&request, &[]), Err(ErrorCode::Unauthorized), "chain {chain}");
         }

@@ -176,6 +176,7 @@ impl Hostile {
             level: Level::One,
             not_before: ChunkVersion::NONE,
             session,
+            snapshot: None,
         };
         self.storage(&request, &[])
     }

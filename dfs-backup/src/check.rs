@@ -1,0 +1,110 @@
+//! Checks that every backup can be restored, and names the files that cannot.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::error::{Error, Fault, Result};
+use crate::format::{BlobRef, PackId, Totals};
+use crate::pack::{self, Table};
+use crate::reachable::{Blobs, Holder, mark};
+use crate::repository::Repository;
+use crate::tally::Tally;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    /// Reads directories and the tables of packs.
+    Structure,
+    Data,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct CheckReport {
+    pub backups: usize,
+    pub packs: usize,
+    pub bytes: u64,
+    /// One line for each object.
+    pub damage: BTreeSet<String>,
+}
+
+/// The blobs of a pack that are needed and cannot be read.
+async fn bad_blobs(
+    repository: &Repository,
+    needed: &Blobs,
+    (pack, size): (PackId, u64),
+    depth: Depth,
+) -> Result<Vec<BlobRef>> {
+    let needed = needed.of_pack(pack);
+    if depth == Depth::Structure {
+        let table = repository.table(pack).await?;
+        return Ok(needed
+            .filter(|blob| table.range(blob.number).is_none_or(|range| range.end > size))
+            .collect());
+    }
+    let bytes = repository.store.get(&pack.to_string()).await?;
+    let table = Table::read(&repository.sealer, pack, &bytes)?;
+    let opens = |blob: BlobRef| {
+        table
+            .slice(&bytes, blob.number)
+            .is_some_and(|sealed| pack::open_blob(&repository.sealer, blob, &sealed).is_ok())
+    };
+    Ok(needed.filter(|&blob| !opens(blob)).collect())
+}
+
+/// The tally gets a problem for each file that a backup has lost.
+pub async fn check(repository: &Repository, depth: Depth, tally: &Tally) -> Result<CheckReport> {
+    let (manifests, mut errors) = repository.manifests().await?;
+    errors.extend(repository.check_configurations().await);
+    let (mut needed, mut bad) = (Blobs::default(), Blobs::default());
+    for manifest in &manifests {
+        errors.extend(mark(repository, manifest, &mut needed, |_, _| {}).await?);
+    }
+    let sizes: std::collections::BTreeMap<PackId, u64> = repository.packs().await?.into_iter().collect();
+    let mut bytes = 0;
+    for &pack in needed.0.keys() {
+        let found = match sizes.get(&pack) {
+            Some(&size) => bad_blobs(repository, &needed, (pack, size), depth).await,
+            None => Err(Error::Damaged {
+                object: pack.to_string(),
+                fault: Fault::Missing,
+            }),
+        };
+        let (lost, error) = match found {
+            Ok(lost) if lost.is_empty() => (lost, None),
+            Ok(lost) => (lost, Some(Error::unreadable(&pack))),
+            Err(error @ Error::Damaged { .. }) => (needed.of_pack(pack).collect(), Some(error)),
+            Err(error) => return Err(error),
+        };
+        for blob in lost {
+            bad.insert(blob);
+        }
+        errors.extend(error);
+        let size = sizes.get(&pack).copied().unwrap_or(0);
+        bytes += size;
+        tally.advance(Totals {
+            entries: 1,
+            bytes: size,
+        });
+    }
+    for manifest in manifests.iter().filter(|_| !errors.is_empty()) {
+        let mut last = None;
+        let report = |holder: Holder<'_>, blob: BlobRef| {
+            let what = match holder {
+                _ if !bad.contains(blob) => return,
+                Holder::File(path) => path.text(),
+                Holder::Directory(path) => format!("{}/", path.text()),
+                Holder::Other(what) => format!("({what})"),
+            };
+            if last.replace((what.clone(), blob.pack)) != Some((what.clone(), blob.pack)) {
+                tally.report(what, format!("backup {} needs {}", manifest.id, blob.pack));
+            }
+        };
+        mark(repository, manifest, &mut Blobs::default(), report).await?;
+    }
+    Ok(CheckReport {
+        backups: manifests.len(),
+        packs: needed.0.len(),
+        bytes,
+        damage: errors.iter().map(ToString::to_string).collect(),
+    })
+}

@@ -1,0 +1,268 @@
+//! Stores a tree. It lists only directories that may have changed, and keeps every page and every
+//! entry of the last backup that is still right.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use dfs_common::wire::namespace::{Attributes, ListedName};
+use dfs_common::{InodeId, VolumeId};
+use futures_util::future::BoxFuture;
+
+use super::Backup;
+use super::changes::Scope;
+use super::content::{Contents, File};
+use crate::crew::{Crew, Job};
+use crate::error::{Error, Result};
+use crate::format::{Body, Entry, Node, PIECE_BYTES, Page, Totals};
+use crate::packer::Packer;
+use crate::repository::Repository;
+use crate::source::{Cluster, Names};
+use crate::tally::{Path, Tally};
+
+/// Directories and large files that are stored beside the first.
+const WORKERS: usize = 4;
+
+#[derive(Debug)]
+pub(super) struct Walk {
+    repository: Arc<Repository>,
+    cluster: Arc<Cluster>,
+    pub(super) packer: Arc<Packer>,
+    contents: Contents,
+    scopes: BTreeMap<VolumeId, Arc<Scope>>,
+    tally: Arc<Tally>,
+    crew: Crew,
+}
+
+/// Where the walk is.
+#[derive(Clone, Debug)]
+struct Place {
+    path: Path,
+    scope: Arc<Scope>,
+    /// The highest directory of this volume in the last backup, below which moved inodes are found.
+    old_top: Option<Arc<Node>>,
+}
+
+/// A damaged part of the last backup is stored again.
+fn unless_damaged<T>(outcome: Result<T>) -> Result<Option<T>> {
+    match outcome {
+        Err(Error::Damaged { .. }) => Ok(None),
+        outcome => outcome.map(Some),
+    }
+}
+
+impl Walk {
+    pub(super) async fn new(backup: &Backup, packer: Packer, scopes: BTreeMap<VolumeId, Scope>) -> Result<Arc<Self>> {
+        let packer = Arc::new(packer);
+        Ok(Arc::new(Self {
+            repository: Arc::clone(&backup.repository),
+            cluster: Arc::clone(&backup.cluster),
+            contents: Contents::new(backup, Arc::clone(&packer)).await?,
+            packer,
+            scopes: scopes
+                .into_iter()
+                .map(|(volume, scope)| (volume, Arc::new(scope)))
+                .collect(),
+            tally: Arc::clone(&backup.tally),
+            crew: Crew::new(WORKERS),
+        }))
+    }
+
+    pub(super) async fn top(self: &Arc<Self>, inode: InodeId, old: Option<&Node>) -> Result<Node> {
+        let volume = self.cluster.attributes(inode).await?.volume;
+        Arc::clone(self)
+            .enter_volume(
+                (volume, inode),
+                Path::default(),
+                old.filter(|old| old.inode == inode).cloned(),
+            )
+            .await
+    }
+
+    async fn enter_volume(
+        self: Arc<Self>,
+        (volume, inode): (VolumeId, InodeId),
+        path: Path,
+        old: Option<Node>,
+    ) -> Result<Node> {
+        let lacking = || {
+            Error::Unrestorable(format!(
+                "{} has become a volume during the backup; run it again",
+                path.text()
+            ))
+        };
+        let scope = Arc::clone(self.scopes.get(&volume).ok_or_else(lacking)?);
+        let mut node = self.cluster.node(scope.snapshot.inode(inode)).await?;
+        if let Body::Directory { volume, .. } = &mut node.body {
+            *volume = scope
+                .settings
+                .clone()
+                .filter(|_| inode.original() == scope.snapshot.root)
+                .map(Box::new);
+        }
+        let place = Place {
+            path,
+            scope,
+            old_top: old.clone().map(Arc::new),
+        };
+        self.directory(place, node, old).await
+    }
+
+    fn directory(self: Arc<Self>, place: Place, mut node: Node, old: Option<Node>) -> BoxFuture<'static, Result<Node>> {
+        Box::pin(async move {
+            let (mut names, mut stored) = (Names::new(node.inode), Vec::new());
+            let old_pages = old.as_ref().map_or(&[][..], Node::pages);
+            // Pages keep their borders, so that a new name changes only one.
+            for at in 0..old_pages.len().max(1) {
+                let end = old_pages.get(at + 1).map_or(u64::MAX, |next| next.first_cookie);
+                let before = match old_pages.get(at) {
+                    Some(page) => unless_damaged(self.repository.page(page).await)?.unwrap_or_default(),
+                    None => Vec::new(),
+                };
+                loop {
+                    let listed = names.next(&self.cluster, end).await?;
+                    if listed.is_empty() {
+                        break;
+                    }
+                    let entries = self.entries(&place, listed, &before).await?;
+                    match (old_pages.get(at), entries.first()) {
+                        (_, None) => {}
+                        (Some(page), _) if entries == before => stored.push(*page),
+                        (_, Some(first)) => {
+                            let totals = entries.iter().map(|entry| entry.node.totals()).sum();
+                            stored.push(Page {
+                                first_cookie: first.cookie,
+                                blob: self.packer.add_value(&entries).await?,
+                                totals,
+                            });
+                        }
+                    }
+                }
+            }
+            if let Body::Directory { pages, .. } = &mut node.body {
+                *pages = stored;
+            }
+            node.inode = node.inode.original();
+            self.tally.advance(Totals { entries: 1, bytes: 0 });
+            Ok(node)
+        })
+    }
+
+    async fn entries(self: &Arc<Self>, place: &Place, names: Vec<ListedName>, before: &[Entry]) -> Result<Vec<Entry>> {
+        let old = |name: &ListedName| {
+            let found = &before[before.binary_search_by_key(&name.cookie, |entry| entry.cookie).ok()?];
+            (found.node.inode == name.inode.original()).then_some(&found.node)
+        };
+        let kept = |name| old(name).filter(|old| !place.scope.may_have_changed(old.inode));
+        let mut nodes: Vec<Option<Node>> = names.iter().map(|name| kept(name).cloned()).collect();
+        self.tally.advance(nodes.iter().flatten().map(Node::totals).sum());
+        let changed: Vec<usize> = (0..names.len()).filter(|&at| nodes[at].is_none()).collect();
+        let described = self
+            .cluster
+            .describe(&changed.iter().map(|&at| names[at].inode).collect::<Vec<_>>())
+            .await?;
+        let (mut jobs, mut small, mut small_at) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, (attributes, node)) in changed.into_iter().zip(described) {
+            let old = match old(&names[at]) {
+                Some(old) => Some(old.clone()),
+                None => unless_damaged(self.find_moved(place, &attributes).await)?.flatten(),
+            };
+            let place = Place {
+                path: place.path.join(&names[at].name),
+                ..place.clone()
+            };
+            if attributes.file.is_some() && attributes.length_bytes <= PIECE_BYTES {
+                small.push(File {
+                    path: place.path,
+                    attributes,
+                    node,
+                    old,
+                });
+                small_at.push(at);
+            } else {
+                jobs.push((at, self.start(place, attributes, node, old).await?));
+            }
+        }
+        for (at, node) in small_at
+            .into_iter()
+            .zip(self.contents.store_small(&place.scope, small).await?)
+        {
+            nodes[at] = node;
+        }
+        for (at, job) in jobs {
+            nodes[at] = job.finish().await?;
+        }
+        let entry = |(ListedName { cookie, name, .. }, node): (ListedName, Option<Node>)| {
+            Some(Entry {
+                cookie,
+                name,
+                node: node?,
+            })
+        };
+        Ok(names.into_iter().zip(nodes).filter_map(entry).collect())
+    }
+
+    /// The job's result is `None` for a file that cannot be read.
+    async fn start(
+        self: &Arc<Self>,
+        place: Place,
+        attributes: Attributes,
+        node: Node,
+        old: Option<Node>,
+    ) -> Result<Job<Option<Node>>> {
+        let this = Arc::clone(self);
+        let work: BoxFuture<'static, Result<Option<Node>>> = match node.body {
+            Body::Directory { .. } if attributes.volume != place.scope.snapshot.volume => Box::pin(async move {
+                this.enter_volume((attributes.volume, attributes.inode), place.path, old)
+                    .await
+                    .map(Some)
+            }),
+            Body::Directory { .. } => Box::pin(async move { this.directory(place, node, old).await.map(Some) }),
+            Body::File { .. } => Box::pin(async move {
+                this.contents
+                    .store_large(
+                        &place.scope,
+                        File {
+                            path: place.path,
+                            attributes,
+                            node,
+                            old,
+                        },
+                    )
+                    .await
+            }),
+            Body::Symlink(_) | Body::Special { .. } => {
+                self.tally.advance(node.totals());
+                return Ok(Job::Done(Some(Node {
+                    inode: node.inode.original(),
+                    ..node
+                })));
+            }
+        };
+        self.crew.start(work).await
+    }
+
+    /// The node that the last backup has of an inode under another path.
+    async fn find_moved(&self, place: &Place, attributes: &Attributes) -> Result<Option<Node>> {
+        let inode = attributes.inode.original();
+        let (Some((base, _)), Some(top)) = (&place.scope.base, &place.old_top) else {
+            return Ok(None);
+        };
+        if inode >= base.next_inode {
+            return Ok(None);
+        }
+        let steps = self
+            .cluster
+            .admin
+            .steps_to(base.inode(inode))
+            .await?
+            .unwrap_or_default();
+        let mut node = Node::clone(top);
+        for step in steps.iter().skip_while(|step| step.directory != top.inode) {
+            let Some(next) = self.repository.entry_at(&node, step.cookie).await? else {
+                return Ok(None);
+            };
+            node = next;
+        }
+        Ok((node.inode == inode).then_some(node))
+    }
+}

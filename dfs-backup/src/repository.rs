@@ -1,0 +1,295 @@
+//! An open repository: its key, its manifests, and the reading of its blobs.
+
+use std::num::NonZeroUsize;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dfs_common::Principals;
+use dfs_common::wire::keys::Envelope;
+use dfs_crypto::key::fresh_secret;
+use dfs_crypto::record::RecordSealer;
+use dfs_crypto::{envelope, passphrase};
+use lru::LruCache;
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::sync::OnceCell;
+use zeroize::Zeroizing;
+
+use crate::error::{Error, Fault, Result};
+use crate::format::{BlobRef, Entry, FORMAT_VERSION, Manifest, Node, PackId, Page, Piece, Pieces};
+use crate::pack::{self, Table};
+use crate::store::{Location, Store};
+
+/// Without it nothing can be read, so there are two.
+const CONFIGURATIONS: [&str; 2] = ["config", "config.copy"];
+const KEY_PURPOSE: &[u8] = b"dfs backup key";
+/// The first read of a pack, which nearly always has the whole table.
+const TABLE_GUESS_BYTES: u64 = 16 << 10;
+const TABLES: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+/// Small files that share a blob are read at about the same time. Each blob has up to 2 MiB.
+const SHARED_BLOBS: NonZeroUsize = NonZeroUsize::new(24).unwrap();
+
+#[derive(Serialize, Deserialize)]
+struct Configuration {
+    salt: [u8; 16],
+    key: Envelope,
+}
+
+type Cache<K, V> = Mutex<LruCache<K, Arc<OnceCell<V>>>>;
+
+pub struct Repository {
+    pub(crate) store: Store,
+    pub(crate) sealer: RecordSealer,
+
+    tables: Cache<PackId, Arc<Table>>,
+    blobs: Cache<BlobRef, Bytes>,
+}
+
+impl std::fmt::Debug for Repository {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Repository({})", self.store.location)
+    }
+}
+
+/// The checksum tells damage from a wrong passphrase.
+fn read_configuration(name: &str, bytes: &[u8]) -> Result<Configuration> {
+    let (checked, sum) = bytes.split_last_chunk::<32>().ok_or_else(|| Error::unreadable(&name))?;
+    match pack::split_head(checked).filter(|_| blake3::hash(checked) == *sum) {
+        Some((FORMAT_VERSION, body)) => pack::decode(&name, body),
+        Some((found, _)) => Err(Error::Newer {
+            object: "the repository".to_owned(),
+            found,
+        }),
+        None => Err(Error::unreadable(&name)),
+    }
+}
+
+impl Repository {
+    pub async fn init(location: &Location, passphrase: &str) -> Result<()> {
+        if let Location::Directory(path) = location {
+            let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
+            made.map_err(|error| Error::Store {
+                url: location.to_string(),
+                reason: error.to_string(),
+            })?;
+        }
+        let store = Store::open(location)?;
+        if !store.is_empty().await? {
+            return Err(Error::NotEmpty(location.to_string()));
+        }
+        let (key, mut salt) = (Zeroizing::new(fresh_secret()?), [0; 16]);
+        salt.copy_from_slice(&fresh_secret()?[..16]);
+        let key = envelope::seal(
+            passphrase::recipient(passphrase, &salt)?.public_key(),
+            KEY_PURPOSE,
+            &key[..],
+        )?;
+        let mut bytes = pack::with_head(&pack::encode(&Configuration { salt, key })?);
+        bytes.extend(*blake3::hash(&bytes).as_bytes());
+        for name in CONFIGURATIONS {
+            store.put(name, [bytes.clone().into()]).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn open(location: &Location, passphrase: &str) -> Result<Arc<Self>> {
+        let store = Store::open(location)?;
+        let read = async |name| read_configuration(name, &store.get(name).await?);
+        let configuration = match read(CONFIGURATIONS[0]).await {
+            Err(first @ Error::Damaged { .. }) => read(CONFIGURATIONS[1]).await.map_err(|_| match first {
+                Error::Damaged {
+                    fault: Fault::Missing, ..
+                } => Error::NoRepository(location.to_string()),
+                first => first,
+            })?,
+            first => first?,
+        };
+        let key = passphrase::recipient(passphrase, &configuration.salt)?.open(KEY_PURPOSE, &configuration.key);
+        let key = key.map_err(|_| Error::WrongPassphrase(location.to_string()))?;
+        Ok(Arc::new(Self {
+            store,
+            sealer: RecordSealer::for_backups(&Zeroizing::new(blake3::derive_key("dfs backup objects", &key)))?,
+
+            tables: Mutex::new(LruCache::new(TABLES)),
+            blobs: Mutex::new(LruCache::new(SHARED_BLOBS)),
+        }))
+    }
+
+    pub const fn location(&self) -> &Location {
+        &self.store.location
+    }
+
+    /// The errors of the two copies of the configuration.
+    pub(crate) async fn check_configurations(&self) -> Vec<Error> {
+        let mut errors = Vec::new();
+        for name in CONFIGURATIONS {
+            errors.extend(
+                self.store
+                    .get(name)
+                    .await
+                    .and_then(|bytes| read_configuration(name, &bytes))
+                    .err(),
+            );
+        }
+        errors
+    }
+
+    pub(crate) async fn put_sealed(&self, name: &str, value: &(impl Serialize + Sync)) -> Result<()> {
+        let sealed = self
+            .sealer
+            .seal(name.as_bytes(), &pack::compress(&pack::encode(value)?)?)?;
+        self.store.put(name, [pack::with_head(&sealed).into()]).await
+    }
+
+    pub(crate) async fn get_sealed<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
+        let bytes = self.store.get(name).await?;
+        let opened = self.sealer.open(name.as_bytes(), pack::body_of(&name, &bytes)?);
+        pack::decode(
+            &name,
+            &pack::decompress(&name, &opened.map_err(|_| Error::unreadable(&name))?)?,
+        )
+    }
+
+    /// The oldest first.
+    pub async fn backup_ids(&self) -> Result<Vec<String>> {
+        let listed = self.store.list("backups").await?;
+        let mut ids: Vec<String> = listed
+            .iter()
+            .filter_map(|it| Some(it.location.filename()?.to_owned()))
+            .collect();
+        ids.sort();
+        Ok(ids)
+    }
+
+    pub async fn manifest(&self, id: &str) -> Result<Manifest> {
+        self.get_sealed(&format!("backups/{id}")).await
+    }
+
+    /// All that can be read, the oldest first, and the errors of the others.
+    pub async fn manifests(&self) -> Result<(Vec<Manifest>, Vec<Error>)> {
+        let (mut sound, mut damaged) = (Vec::new(), Vec::new());
+        for id in self.backup_ids().await? {
+            match self.manifest(&id).await {
+                Ok(manifest) => sound.push(manifest),
+                Err(Error::Damaged {
+                    fault: Fault::Missing, ..
+                }) => {}
+                Err(error @ Error::Damaged { .. }) => damaged.push(error),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok((sound, damaged))
+    }
+
+    /// Each pack with its size.
+    pub(crate) async fn packs(&self) -> Result<Vec<(PackId, u64)>> {
+        let id = |name: &str| Some(PackId(hex::decode(name).ok()?.try_into().ok()?));
+        let listed = self.store.list("packs").await?;
+        Ok(listed
+            .iter()
+            .filter_map(|it| Some((id(it.location.filename()?)?, it.size)))
+            .collect())
+    }
+
+    pub(crate) async fn table(&self, pack: PackId) -> Result<Arc<Table>> {
+        let cell = Arc::clone(self.tables.lock().get_or_insert(pack, Arc::default));
+        let read = async || {
+            let mut start = self.store.get_range(&pack.to_string(), 0..TABLE_GUESS_BYTES).await?;
+            let end = Table::end(pack, &start)?;
+            if end > start.len() {
+                start = self.store.get_range(&pack.to_string(), 0..end as u64).await?;
+            }
+            Table::read(&self.sealer, pack, &start).map(Arc::new)
+        };
+        cell.get_or_try_init(read).await.cloned()
+    }
+
+    async fn read_once(&self, blob: BlobRef) -> Result<Vec<u8>> {
+        let range = self
+            .table(blob.pack)
+            .await?
+            .range(blob.number)
+            .ok_or_else(|| Error::unreadable(&blob.pack))?;
+        pack::open_blob(
+            &self.sealer,
+            blob,
+            &self.store.get_range(&blob.pack.to_string(), range).await?,
+        )
+    }
+
+    pub(crate) async fn blob(&self, blob: BlobRef) -> Result<Vec<u8>> {
+        match self.read_once(blob).await {
+            // A prune may have written the pack again since its table was read.
+            Err(Error::Damaged {
+                fault: Fault::Unreadable,
+                ..
+            }) => {
+                self.tables.lock().pop(&blob.pack);
+                self.read_once(blob).await
+            }
+            read => read,
+        }
+    }
+
+    pub(crate) async fn value<T: DeserializeOwned>(&self, blob: BlobRef) -> Result<T> {
+        pack::decode(&blob.pack, &self.blob(blob).await?)
+    }
+
+    pub(crate) async fn piece(&self, piece: Piece) -> Result<Bytes> {
+        let read = async || self.blob(piece.blob).await.map(Bytes::from);
+        let blob = if piece.index == 0 {
+            let cell = Arc::clone(self.blobs.lock().get_or_insert(piece.blob, Arc::default));
+            cell.get_or_try_init(read).await?.clone()
+        } else {
+            read().await?
+        };
+        let range = piece.offset as usize..piece.offset as usize + piece.length as usize;
+        (range.end <= blob.len())
+            .then(|| blob.slice(range))
+            .ok_or_else(|| Error::unreadable(&piece.blob.pack))
+    }
+
+    pub(crate) async fn pieces(&self, pieces: &Pieces) -> Result<Vec<Piece>> {
+        match pieces {
+            Pieces::Inline(pieces) => Ok(pieces.clone()),
+            Pieces::Stored(blobs) => {
+                let mut all = Vec::new();
+                for &blob in blobs {
+                    all.extend(self.value::<Vec<Piece>>(blob).await?);
+                }
+                Ok(all)
+            }
+        }
+    }
+
+    pub(crate) async fn page(&self, page: &Page) -> Result<Vec<Entry>> {
+        self.value(page.blob).await
+    }
+
+    pub(crate) async fn entry_at(&self, directory: &Node, cookie: u64) -> Result<Option<Node>> {
+        let Some(page) = directory.pages().iter().rfind(|page| page.first_cookie <= cookie) else {
+            return Ok(None);
+        };
+        Ok(self
+            .page(page)
+            .await?
+            .into_iter()
+            .find(|entry| entry.cookie == cookie)
+            .map(|entry| entry.node))
+    }
+
+    pub async fn principals(&self, manifest: &Manifest) -> Result<Principals> {
+        self.value(manifest.principals).await
+    }
+
+    /// The segments of the audit trail, the oldest first.
+    pub async fn audit_segments(&self, manifest: &Manifest) -> Result<Vec<Vec<u8>>> {
+        let mut all = Vec::new();
+        for part in &manifest.audit {
+            all.extend(self.value::<Vec<Vec<u8>>>(part.blob).await?);
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,280 @@
+//! Reads the inodes of a cluster as the nodes of a tree.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
+
+use dfs_client::{AdminClient, Client};
+use dfs_common::wire::namespace::{Attributes, FileKind, ListedName, NAMES_MAX, NamespaceAnswer, NamespaceRead};
+use dfs_common::{ErrorCode, InodeId, SnapshotId, ValidName, VolumeId};
+
+use crate::error::{Error, Result};
+use crate::format::{Body, Entry, Node, PAGE_ENTRIES, PIECE_BYTES, Pieces};
+use crate::pack;
+
+/// Both kinds of connection to one cluster.
+#[derive(Debug)]
+pub struct Cluster {
+    pub client: Client,
+    pub admin: AdminClient,
+}
+
+/// The names of a directory, read a part at a time.
+#[derive(Debug)]
+pub(crate) struct Names {
+    directory: InodeId,
+    /// `None`: all are read.
+    cookie: Option<u64>,
+    read: VecDeque<ListedName>,
+}
+
+/// Another state of a file, from which a copy exists.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Since<'a> {
+    /// The earlier and the later of the two states.
+    pub(crate) snapshot: SnapshotId,
+    pub(crate) later: &'a Attributes,
+    pub(crate) other_length: u64,
+}
+
+fn unexpected() -> Error {
+    ErrorCode::BadMessage.into()
+}
+
+impl Names {
+    pub(crate) const fn new(directory: InodeId) -> Self {
+        Self {
+            directory,
+            cookie: Some(0),
+            read: VecDeque::new(),
+        }
+    }
+
+    /// Up to a page of the names before this cookie.
+    pub(crate) async fn next(&mut self, cluster: &Cluster, end: u64) -> Result<Vec<ListedName>> {
+        if let Some(cookie) = self.cookie.filter(|_| self.read.len() < PAGE_ENTRIES) {
+            // With the longest names, half of what the group allows fits into an answer.
+            let read = NamespaceRead::ReadNames {
+                inode: self.directory,
+                cookie,
+                limit: NAMES_MAX as u32 / 2,
+            };
+            let NamespaceAnswer::Names { names, end } = cluster.ask(read).await? else {
+                return Err(unexpected());
+            };
+            self.cookie = names.last().filter(|_| !end).map(|last| last.cookie);
+            self.read.extend(names);
+        }
+        let count = self.read.partition_point(|name| name.cookie < end).min(PAGE_ENTRIES);
+        Ok(self.read.drain(..count).collect())
+    }
+}
+
+impl Cluster {
+    /// Ends the session, which would otherwise hold up snapshots for a minute.
+    pub async fn close(&self) {
+        let _ = self.client.close().await;
+        self.admin.close().await;
+    }
+
+    pub(crate) async fn ask(&self, read: NamespaceRead) -> Result<NamespaceAnswer> {
+        Ok(self
+            .client
+            .read_uncached(&[read])
+            .await?
+            .pop()
+            .ok_or_else(unexpected)??)
+    }
+
+    pub async fn attributes(&self, inode: InodeId) -> Result<Attributes> {
+        match self.ask(NamespaceRead::GetAttributes { inode }).await? {
+            NamespaceAnswer::Attributes(attributes) => Ok(attributes),
+            _ => Err(unexpected()),
+        }
+    }
+
+    pub(crate) async fn parent(&self, inode: InodeId) -> Result<InodeId> {
+        match self.ask(NamespaceRead::Parent { inode }).await? {
+            NamespaceAnswer::Parent(parent) => Ok(parent),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// `None`: nothing has that path.
+    pub async fn resolve(&self, mut inode: InodeId, path: &[ValidName]) -> Result<Option<InodeId>> {
+        for name in path {
+            inode = match self
+                .ask(NamespaceRead::Lookup {
+                    parent: inode,
+                    name: name.clone(),
+                })
+                .await
+            {
+                Ok(NamespaceAnswer::Attributes(found)) => found.inode,
+                Ok(_) => return Err(unexpected()),
+                Err(Error::Cluster(error)) if matches!(error.code, ErrorCode::NotFound | ErrorCode::NotDirectory) => {
+                    return Ok(None);
+                }
+                Err(error) => return Err(error),
+            };
+        }
+        Ok(Some(inode))
+    }
+
+    pub async fn node(&self, inode: InodeId) -> Result<Node> {
+        Ok(self.describe(&[inode]).await?.pop().ok_or_else(unexpected)?.1)
+    }
+
+    /// The nodes have neither pieces nor pages.
+    pub(crate) async fn describe(&self, inodes: &[InodeId]) -> Result<Vec<(Attributes, Node)>> {
+        let both = |&inode| {
+            [
+                NamespaceRead::GetAttributes { inode },
+                NamespaceRead::Access { inode, user: None },
+            ]
+        };
+        let reads: Vec<NamespaceRead> = inodes.iter().flat_map(both).collect();
+        let mut answers = self.client.read_uncached(&reads).await?.into_iter();
+        let mut all = Vec::with_capacity(inodes.len());
+        while let (Some(first), Some(second)) = (answers.next(), answers.next()) {
+            let (NamespaceAnswer::Attributes(attributes), NamespaceAnswer::Access(access)) = (first?, second?) else {
+                return Err(unexpected());
+            };
+            let Attributes {
+                inode,
+                change,
+                mode,
+                nlink,
+                uid,
+                gid,
+                atime,
+                mtime,
+                policy,
+                ..
+            } = attributes;
+            let (xattrs, body) = (self.xattrs(&attributes).await?, self.body(&attributes).await?);
+            all.push((
+                attributes,
+                Node {
+                    inode,
+                    change,
+                    mode,
+                    nlink,
+                    uid,
+                    gid,
+                    atime,
+                    mtime,
+                    policy,
+                    access: access.list,
+                    xattrs,
+                    body,
+                },
+            ));
+        }
+        Ok(all)
+    }
+
+    async fn body(&self, attributes: &Attributes) -> Result<Body> {
+        Ok(match (attributes.kind, &attributes.file) {
+            (_, Some(file)) => {
+                let mut stamp = [0; 16];
+                stamp.copy_from_slice(&blake3::hash(&pack::encode(&(file.data, &file.versions))?).as_bytes()[..16]);
+                Body::File {
+                    length: attributes.length_bytes,
+                    stamp,
+                    pieces: Pieces::Inline(Vec::new()),
+                }
+            }
+            (FileKind::Directory, _) => Body::Directory {
+                pages: Vec::new(),
+                volume: None,
+            },
+            (FileKind::Symlink, _) => match self
+                .ask(NamespaceRead::ReadLink {
+                    inode: attributes.inode,
+                })
+                .await?
+            {
+                NamespaceAnswer::Link(target) => Body::Symlink(target),
+                _ => return Err(unexpected()),
+            },
+            (kind, _) => Body::Special {
+                kind,
+                rdev: attributes.rdev,
+            },
+        })
+    }
+
+    async fn xattrs(&self, attributes: &Attributes) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+        if !attributes.has_xattrs {
+            return Ok(BTreeMap::new());
+        }
+        let inode = attributes.inode;
+        let NamespaceAnswer::XattrNames(names) = self.ask(NamespaceRead::ListXattr { inode }).await? else {
+            return Err(unexpected());
+        };
+        let reads: Vec<_> = names
+            .iter()
+            .map(|name| NamespaceRead::GetXattr {
+                inode,
+                name: name.clone(),
+            })
+            .collect();
+        let value = |(name, answer): (Vec<u8>, dfs_common::Result<NamespaceAnswer>)| match answer? {
+            NamespaceAnswer::Xattr(value) => Ok((name, value)),
+            _ => Err(unexpected()),
+        };
+        names
+            .into_iter()
+            .zip(self.client.read_uncached(&reads).await?)
+            .map(value)
+            .collect()
+    }
+
+    /// The next entries that are in this volume. `None`: there are no more.
+    pub(crate) async fn entries(&self, names: &mut Names, volume: VolumeId) -> Result<Option<Vec<Entry>>> {
+        let names = names.next(self, u64::MAX).await?;
+        let nodes = self
+            .describe(&names.iter().map(|name| name.inode).collect::<Vec<_>>())
+            .await?;
+        let has_any = !names.is_empty();
+        let own = names
+            .into_iter()
+            .zip(nodes)
+            .filter(|(_, (attributes, _))| attributes.volume == volume);
+        Ok(has_any.then(|| {
+            own.map(|(ListedName { cookie, name, .. }, (_, node))| Entry { cookie, name, node })
+                .collect()
+        }))
+    }
+
+    /// The pieces of a file that may have data, or that may differ from another state of it.
+    pub(crate) async fn pieces_to_read(&self, file: &Attributes, since: Option<Since<'_>>) -> Result<BTreeSet<u64>> {
+        let (length, mut indexes) = (file.length_bytes, BTreeSet::new());
+        let mut add = |bytes: Range<u64>| {
+            if bytes.start < bytes.end.min(length) {
+                indexes.extend(bytes.start / PIECE_BYTES..bytes.end.min(length).div_ceil(PIECE_BYTES));
+            }
+        };
+        if length <= PIECE_BYTES {
+            add(0..length);
+            return Ok(indexes);
+        }
+        let mut common = 0;
+        if let Some(since) = since {
+            self.client
+                .find_ranges(since.later, Some(since.snapshot), &mut add)
+                .await?;
+            common = length.min(since.other_length);
+            if length != since.other_length {
+                add(common.saturating_sub(1)..common);
+            }
+        }
+        // Blocks beyond a file's end may have been written before it grew over them.
+        if common < length {
+            self.client
+                .find_ranges(file, None, |bytes| add(bytes.start.max(common)..bytes.end))
+                .await?;
+        }
+        Ok(indexes)
+    }
+}

@@ -1,0 +1,1 @@
+//! Repositories without a cluster.

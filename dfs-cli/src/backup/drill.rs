@@ -1,0 +1,144 @@
+//! `dfs backup drill`: proves that a backup can be restored, in a development cluster of its own.
+
+use std::ffi::OsStr;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::Context as _;
+use dfs_backup::format::{Manifest, Totals};
+use dfs_backup::{Existing, Principalship, Repository, Tally};
+use dfs_common::time::readable_seconds;
+use serde::Serialize;
+
+use super::report::{Problems, with_progress};
+use super::restore::{Job, choose, connect};
+use crate::args::{ClusterArgs, DrillArgs};
+use crate::failure::{Failure, Outcome};
+use crate::server::serve::on_signal;
+use crate::{files, moment, output};
+
+#[derive(Debug, Serialize)]
+struct Report {
+    backup: String,
+    #[serde(flatten)]
+    totals: Totals,
+    /// The age of the backup when the drill began: what a disaster would have taken.
+    recovery_point_seconds: u32,
+    /// From the start of the cluster until the files are durable.
+    recovery_time_seconds: f64,
+    verified: bool,
+    #[serde(flatten)]
+    problems: Problems,
+}
+
+/// Runs a verb of `dfs dev` on the scratch cluster, which no other command must take for the default.
+fn dev(scratch: &Path, arguments: &[&OsStr]) -> Outcome<()> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command
+        .arg("dev")
+        .args(arguments)
+        .arg("--data")
+        .arg(scratch.join("data"));
+    let done = command
+        .env("XDG_STATE_HOME", scratch.join("state"))
+        .env_remove("DFS_CLUSTER")
+        .stdin(Stdio::null())
+        .output()?;
+    if done.status.success() {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "the scratch cluster in {}: {}",
+        scratch.display(),
+        String::from_utf8_lossy(&done.stderr)
+    )))
+}
+
+/// Returns the recovery time.
+async fn restore_and_compare(
+    scratch: &Path,
+    (repository, manifest): (&Arc<Repository>, &Manifest),
+    tally: &Arc<Tally>,
+) -> Outcome<f64> {
+    let (began, mount) = (Instant::now(), scratch.join("mount"));
+    files::make_directory(&mount)?;
+    dev(scratch, &["up".as_ref(), mount.as_ref()])?;
+    files::make_directory(&mount.join("restored"))?;
+    let arguments = ClusterArgs {
+        cluster: Some(scratch.join("data").join(files::CLUSTER_FILE)),
+    };
+    let target = connect(&mount.join("restored"), &arguments).await?;
+    let job = Job {
+        repository,
+        manifest,
+        existing: Existing::Keep,
+        paths: &[],
+        before: None,
+        tally: Arc::clone(tally),
+    };
+    job.write_to(&target, Some(Principalship::AddMissing)).await?;
+    let (seconds, root, compared) = (began.elapsed().as_secs_f64(), manifest.root.clone(), Tally::default());
+    let comparison =
+        async { Ok(dfs_backup::compare(Arc::clone(repository), root, (&target.0, target.1), &compared).await?) };
+    with_progress("comparing", &compared, Some(manifest.root.totals()), comparison).await?;
+    for problem in compared.problems().1 {
+        tally.report(problem.path, problem.problem);
+    }
+    target.0.close().await;
+    Ok(seconds)
+}
+
+pub(super) async fn run(arguments: &DrillArgs) -> Outcome {
+    let repository = super::open(&arguments.repository).await?;
+    let (manifest, tally) = (choose(&repository, &arguments.choice).await?, Arc::default());
+    let age = u32::try_from((moment::now().to_parts().0 - manifest.time.to_parts().0).max(0)).unwrap_or(u32::MAX);
+    // From here on, a signal must not end the program before it has cleaned up.
+    let _stop = on_signal()?;
+    let scratch = tempfile::Builder::new()
+        .prefix("dfs-drill-")
+        .tempdir_in(&arguments.scratch);
+    let scratch = scratch.with_context(|| arguments.scratch.display().to_string())?.keep();
+    let seconds = restore_and_compare(&scratch, (&repository, &manifest), &tally).await;
+    match dev(&scratch, &["down".as_ref(), "--force".as_ref()]) {
+        Err(failure) if seconds.is_ok() => output::complain(&failure.line()),
+        _ => std::fs::remove_dir_all(&scratch).with_context(|| scratch.display().to_string())?,
+    }
+    if manifest.skipped > 0 {
+        tally.report(
+            manifest.path.clone(),
+            format!("the backup lacks {} files that it could not read", manifest.skipped),
+        );
+    }
+    let problems = Problems::of(&tally);
+    let (totals, verified) = (manifest.root.totals(), problems.problem_count == 0);
+    let report = Report {
+        backup: manifest.id,
+        totals,
+        recovery_point_seconds: age,
+        recovery_time_seconds: seconds?,
+        verified,
+        problems,
+    };
+    output::print(arguments.output, &report, || {
+        let verdict = if verified {
+            "equal to the backup"
+        } else {
+            "NOT equal to the backup"
+        };
+        output::line(&format!(
+            "backup {}: {} entries, {}, {verdict}",
+            report.backup,
+            totals.entries,
+            output::bytes(totals.bytes)
+        ));
+        output::line(&format!(
+            "recovery point: {} ago ({})",
+            readable_seconds(age),
+            output::utc(manifest.time)
+        ));
+        output::line(&format!("recovery time: {:.1} s", report.recovery_time_seconds));
+    })?;
+    report.problems.verdict("the drill has failed")
+}

@@ -1,0 +1,291 @@
+//! Snapshots of volumes: their names, the inode numbers inside them, and what storage nodes know
+//! of them (docs/design/snapshots.md).
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Bound;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, ErrorCode, Reason};
+use crate::id::{InodeId, SnapshotId};
+use crate::name::ValidName;
+use crate::time::Timestamp;
+use crate::volume::VolumeId;
+
+/// The name under which the root of a volume shows its snapshots.
+pub const SNAPSHOTS_DIRECTORY: &str = ".snapshots";
+pub const SNAPSHOT_NAME_MAX_BYTES: usize = 100;
+/// A record of the block log must hold every version of a chunk's blocks.
+pub const VOLUME_SNAPSHOTS_MAX: usize = 512;
+/// Their list must fit into the answer to a heartbeat.
+pub const SNAPSHOTS_MAX: usize = 16_384;
+
+/// An inode number with this bit is `1, slot, original inode`.
+const IN_SNAPSHOT: u64 = 1 << 62;
+const INODE_BITS: u32 = 44;
+const SLOTS: u32 = 1 << 18;
+
+/// The low bits of a snapshot's number. No two existing snapshots have the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SnapshotSlot(pub u32);
+
+impl SnapshotSlot {
+    /// The slot of `.snapshots` itself.
+    pub const LIST: Self = Self(0);
+
+    /// The numbers below `next` that have this slot, the highest first.
+    pub fn candidates(self, next: SnapshotId) -> impl Iterator<Item = SnapshotId> {
+        (self.0..next.0).step_by(SLOTS as usize).rev().map(SnapshotId)
+    }
+}
+
+impl SnapshotId {
+    #[must_use]
+    pub const fn slot(self) -> SnapshotSlot {
+        SnapshotSlot(self.0 % SLOTS)
+    }
+}
+
+impl InodeId {
+    /// Inodes from this number on cannot be shown in a snapshot.
+    pub const SNAPSHOT_LIMIT: Self = Self(1 << INODE_BITS);
+
+    /// The number of this inode inside a snapshot.
+    #[must_use]
+    pub const fn in_snapshot(self, slot: SnapshotSlot) -> Self {
+        Self(IN_SNAPSHOT | (slot.0 as u64) << INODE_BITS | self.original().0)
+    }
+
+    /// The snapshot that this inode is in.
+    #[must_use]
+    pub const fn snapshot(self) -> Option<SnapshotSlot> {
+        if self.0 >> 62 == 1 {
+            Some(SnapshotSlot((self.0 >> INODE_BITS) as u32 % SLOTS))
+        } else {
+            None
+        }
+    }
+
+    /// The number that the inode has outside snapshots.
+    #[must_use]
+    pub const fn original(self) -> Self {
+        match self.snapshot() {
+            Some(_) => Self(self.0 % Self::SNAPSHOT_LIMIT.0),
+            None => self,
+        }
+    }
+}
+
+/// Whether this name stands for the list of snapshots, unless the directory has such an entry.
+#[must_use]
+pub fn may_list_snapshots(directory: InodeId, name: &ValidName) -> bool {
+    name.as_bytes() == SNAPSHOTS_DIRECTORY.as_bytes() && directory.snapshot().is_none()
+}
+
+/// A file name of printable characters.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct SnapshotName(String);
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{0:?} is not a name for a snapshot: use 1 to {SNAPSHOT_NAME_MAX_BYTES} bytes without / and control characters, \
+     and neither . nor .."
+)]
+struct NotAName(String);
+
+impl Reason for NotAName {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::InvalidArgument
+    }
+}
+
+impl SnapshotName {
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// `PREFIX-2031-01-31-235959`, in UTC.
+    pub fn dated(prefix: &str, time: Timestamp) -> Result<Self, Error> {
+        let at = crate::retention::civil(time);
+        let (hour, minute, second) = at.to_hms();
+        format!("{prefix}-{}-{hour:02}{minute:02}{second:02}", at.date()).try_into()
+    }
+}
+
+impl TryFrom<String> for SnapshotName {
+    type Error = Error;
+
+    fn try_from(text: String) -> Result<Self, Error> {
+        let is_name = !matches!(text.as_str(), "" | "." | "..") && !text.contains(|c: char| c == '/' || c.is_control());
+        if is_name && text.len() <= SNAPSHOT_NAME_MAX_BYTES {
+            return Ok(Self(text));
+        }
+        Err(NotAName(text).into())
+    }
+}
+
+impl FromStr for SnapshotName {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        text.to_owned().try_into()
+    }
+}
+
+impl From<SnapshotName> for String {
+    fn from(name: SnapshotName) -> Self {
+        name.0
+    }
+}
+
+impl fmt::Display for SnapshotName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Who has made a snapshot, and therefore removes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MadeBy {
+    Administrator,
+    Schedule,
+    Backup,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    pub id: SnapshotId,
+    pub volume: VolumeId,
+    /// The volume's directory.
+    pub root: InodeId,
+    pub name: SnapshotName,
+    pub created_at: Timestamp,
+    pub made_by: MadeBy,
+    /// Nobody can remove it before this time.
+    pub held_until: Option<Timestamp>,
+    /// No inode in it has this number or a higher one.
+    pub next_inode: InodeId,
+}
+
+impl Snapshot {
+    /// The number that an inode has in this snapshot.
+    #[must_use]
+    pub const fn inode(&self, original: InodeId) -> InodeId {
+        original.in_snapshot(self.id.slot())
+    }
+
+    #[must_use]
+    pub fn is_held(&self, now: Timestamp) -> bool {
+        self.held_until.is_some_and(|until| until > now)
+    }
+}
+
+/// The newest snapshot of a chunk's volume when the head accepted a mutation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Generation {
+    /// 0: the volume has none.
+    pub after: SnapshotId,
+    pub volume: VolumeId,
+}
+
+impl Generation {
+    pub const NONE: Self = Self {
+        after: SnapshotId(0),
+        volume: VolumeId::DEFAULT,
+    };
+}
+
+/// The snapshots whose data storage nodes must keep.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LiveSnapshots {
+    /// Rises with every change of the list.
+    pub revision: u64,
+    /// Snapshots from this number on were begun after the list was made.
+    next: SnapshotId,
+    all: BTreeMap<SnapshotId, VolumeId>,
+    newest: BTreeMap<VolumeId, SnapshotId>,
+}
+
+impl LiveSnapshots {
+    #[must_use]
+    pub fn new(revision: u64, next: SnapshotId, all: BTreeMap<SnapshotId, VolumeId>) -> Self {
+        let mut newest = BTreeMap::new();
+        for (&id, &volume) in &all {
+            newest.extend([(volume, id), (VolumeId::UNKNOWN, id)]);
+        }
+        Self {
+            revision,
+            next,
+            all,
+            newest,
+        }
+    }
+
+    /// The generation of a mutation that is accepted now.
+    #[must_use]
+    pub fn generation(&self, volume: VolumeId) -> Generation {
+        self.newest
+            .get(&volume)
+            .map_or(Generation::NONE, |&after| Generation { after, volume })
+    }
+
+    #[must_use]
+    pub fn in_slot(&self, slot: SnapshotSlot) -> Option<SnapshotId> {
+        slot.candidates(self.next).find(|id| self.all.contains_key(id))
+    }
+
+    /// The snapshots of the generation's volume that are later than `after`, up to its own.
+    pub fn between(&self, after: SnapshotId, until: Generation) -> impl Iterator<Item = SnapshotId> {
+        let range = (Bound::Excluded(after.min(until.after)), Bound::Included(until.after));
+        let is_of_volume = move |volume: VolumeId| until.volume == volume || until.volume == VolumeId::UNKNOWN;
+        self.all
+            .range(range)
+            .filter_map(move |(&id, &volume)| is_of_volume(volume).then_some(id))
+    }
+
+    /// Whether such a snapshot may exist. A head may know a newer list than this one.
+    #[must_use]
+    pub fn may_have(&self, after: SnapshotId, until: Generation) -> bool {
+        until.after >= self.next || self.between(after, until).next().is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_inode_number_gives_back_its_snapshot_and_its_original() {
+        let last = InodeId(InodeId::SNAPSHOT_LIMIT.0 - 1);
+        for (inode, id) in [(InodeId::ROOT, 1), (last, SLOTS - 1), (last, SLOTS + 5)] {
+            let slot = SnapshotId(id).slot();
+            let shown = inode.in_snapshot(slot);
+            assert_eq!((shown.snapshot(), shown.original()), (Some(slot), inode));
+            assert!(i64::try_from(shown.0).is_ok() && inode.snapshot().is_none());
+        }
+    }
+
+    #[test]
+    fn a_list_keeps_what_it_cannot_judge() {
+        let (one, other) = (VolumeId(1), VolumeId(2));
+        let all = [(SnapshotId(2), one), (SnapshotId(SLOTS + 3), other)];
+        let list = LiveSnapshots::new(1, SnapshotId(SLOTS + 4), all.into());
+        let until = |after, volume| Generation {
+            after: SnapshotId(after),
+            volume,
+        };
+        assert_eq!(list.in_slot(SnapshotSlot(3)), Some(SnapshotId(SLOTS + 3)));
+        assert_eq!(list.generation(VolumeId(3)), Generation::NONE);
+        assert!(list.may_have(SnapshotId(1), until(9, one)));
+        assert!(!list.may_have(SnapshotId(2), until(9, one)));
+        assert!(!list.may_have(SnapshotId(0), until(9, other)));
+        assert!(list.may_have(SnapshotId(0), until(9, VolumeId::UNKNOWN)));
+        assert!(list.may_have(SnapshotId(5), until(SLOTS + 4, one)));
+    }
+}

@@ -1,0 +1,57 @@
+//! A standby cluster follows a backup. Only administrators' programs change its files.
+
+use std::time::Duration;
+
+use dfs_common::wire::lease::{LeasedRequest, RecallQuestion, Recalls};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::namespace::NamespaceOp;
+use dfs_common::{ErrorCode, NodeName, Reason, Result, Role};
+
+use crate::service::shared::Shared;
+
+#[derive(Debug, thiserror::Error)]
+#[error("this cluster is a standby, and read-only until: dfs backup promote")]
+struct ReadOnly;
+
+impl Reason for ReadOnly {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::ReadOnly
+    }
+}
+
+fn is_read_only(shared: &Shared, peer: NodeName) -> bool {
+    peer.role != Role::Admin && shared.state.is_standby()
+}
+
+pub(crate) fn check(shared: &Shared, peer: NodeName, request: &MetaRequest) -> Result<()> {
+    let changes = match request {
+        MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => !matches!(
+            change.op,
+            NamespaceOp::Lock { .. }
+                | NamespaceOp::Unlock { .. }
+                | NamespaceOp::ReturnLocks { .. }
+                | NamespaceOp::ReturnHolds { .. }
+        ),
+        MetaRequest::WriteLease(request) => !request.wanted.is_empty(),
+        MetaRequest::Changes(_) | MetaRequest::Hold(_) => true,
+        _ => false,
+    };
+    if changes && is_read_only(shared, peer) {
+        return Err(ReadOnly.into());
+    }
+    Ok(())
+}
+
+/// The answer tells the mount whether it is read-only.
+pub(crate) async fn recalls(
+    shared: &Shared,
+    peer: NodeName,
+    question: RecallQuestion,
+    time: Duration,
+) -> Result<MetaResponse> {
+    let recalls = shared.recalls(question, time).await?;
+    Ok(MetaResponse::Recalls(Recalls {
+        is_read_only: is_read_only(shared, peer),
+        ..recalls
+    }))
+}

@@ -1,0 +1,149 @@
+//! Follows the schedules of snapshots, and drops the rows of removed ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::snapshot::MadeBy;
+use dfs_common::wire::meta::SESSION_LEASE_MS;
+use dfs_common::wire::snapshots::{NewSnapshots, Schedule, SnapshotChange, Unpaused};
+use dfs_common::{ErrorCode, Result, Snapshot, SnapshotName, VolumeId};
+use dfs_namespace::command::CommandKind;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::Task;
+use crate::service::shared::Shared;
+
+const EVERY: Duration = Duration::from_secs(1);
+const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
+/// Each attempt makes mounts wait, so a failed one is not repeated at once.
+const AGAIN_AFTER: Duration = Duration::from_secs(20);
+/// The session of a silent mount has ended by then. One that answers and does not pause must not
+/// leave a volume without snapshots.
+const IGNORE_AFTER: Duration = Duration::from_millis(SESSION_LEASE_MS + 15_000);
+/// Dropping rows takes about this share of the group's time.
+const SHARE: u32 = 4;
+
+#[derive(Debug, Default)]
+pub(in crate::service) struct Snapshots {
+    /// The first and the last failure of each volume since its last snapshot.
+    failures: BTreeMap<VolumeId, (Instant, Instant)>,
+}
+
+impl Task for Snapshots {
+    const NAME: &'static str = "snapshots";
+
+    async fn run(mut self, shared: Arc<Shared>, shutdown: CancellationToken) {
+        let work = async {
+            loop {
+                sleep(EVERY).await;
+                if !shared.leads() {
+                    continue;
+                }
+                for outcome in [self.follow_schedules(&shared).await, collect(&shared).await] {
+                    if let Some(error) = outcome.err().filter(|error| error.code != ErrorCode::NotLeader) {
+                        warn!(%error, "the upkeep of snapshots is tried again");
+                    }
+                }
+            }
+        };
+        shutdown.run_until_cancelled(work).await;
+    }
+}
+
+/// Works for one period at most, so that schedules do not wait.
+async fn collect(shared: &Shared) -> Result<()> {
+    if let Ok(_turn) = shared.snapshot_turn.try_lock()
+        && shared.state.has_unconfirmed_snapshots()
+    {
+        shared.propose(CommandKind::AbandonSnapshots, PROPOSE_DEADLINE).await?;
+    }
+    let until = Instant::now() + EVERY * SHARE;
+    while shared.state.has_removed_snapshots() && Instant::now() < until {
+        let began = Instant::now();
+        shared.propose(CommandKind::CollectSnapshots, PROPOSE_DEADLINE).await?;
+        sleep(began.elapsed() * (SHARE - 1)).await;
+    }
+    Ok(())
+}
+
+impl Snapshots {
+    async fn follow_schedules(&mut self, shared: &Shared) -> Result<()> {
+        let schedules = shared.state.protection().schedules;
+        self.failures.retain(|volume, _| schedules.contains_key(volume));
+        if schedules.is_empty() {
+            return Ok(());
+        }
+        let mut made: BTreeMap<VolumeId, Vec<Snapshot>> = BTreeMap::new();
+        for snapshot in shared
+            .state
+            .snapshots()
+            .into_iter()
+            .filter(|it| it.made_by == MadeBy::Schedule)
+        {
+            made.entry(snapshot.volume).or_default().push(snapshot);
+        }
+        let (now, mut due) = (shared.clock.command_time(), Vec::new());
+        for (&volume, Schedule { retention, .. }) in &schedules {
+            let made = made.remove(&volume).unwrap_or_default();
+            let times: BTreeSet<_> = made.iter().map(|it| it.created_at).collect();
+            let kept = retention.kept(&times);
+            for old in made
+                .iter()
+                .filter(|it| !kept.contains(&it.created_at) && !it.is_held(now))
+            {
+                shared
+                    .administer(
+                        CommandKind::ChangeSnapshots(SnapshotChange::Remove(old.id)),
+                        PROPOSE_DEADLINE,
+                    )
+                    .await?;
+            }
+            // Snapshots that a wrong clock has dated in the future must not stop the schedule.
+            if retention.is_due(times.range(..=now).next_back().copied(), now) {
+                due.push(volume);
+            }
+        }
+        // One pause serves all volumes. One that has failed goes alone, so as not to fail the others.
+        let (again, first): (Vec<_>, Vec<_>) = due.into_iter().partition(|volume| self.failures.contains_key(volume));
+        let again = again
+            .into_iter()
+            .filter(|volume| self.failures[volume].1.elapsed() >= AGAIN_AFTER);
+        let batches: Vec<Vec<VolumeId>> = std::iter::once(first).chain(again.map(|volume| vec![volume])).collect();
+        for volumes in batches.into_iter().filter(|volumes| !volumes.is_empty()) {
+            self.make(shared, volumes).await?;
+        }
+        Ok(())
+    }
+
+    async fn make(&mut self, shared: &Shared, volumes: Vec<VolumeId>) -> Result<()> {
+        let is_overdue = self
+            .failures
+            .get(&volumes[0])
+            .is_some_and(|(first, _)| first.elapsed() >= IGNORE_AFTER);
+        let unpaused = if is_overdue { Unpaused::Ignore } else { Unpaused::Fail };
+        let name = SnapshotName::dated("auto", shared.clock.command_time())?;
+        let new = NewSnapshots {
+            volumes: volumes.clone(),
+            name,
+            made_by: MadeBy::Schedule,
+            held_until: None,
+        };
+        let Err(error) = shared.make_snapshots(None, new, unpaused).await else {
+            self.failures.retain(|volume, _| !volumes.contains(volume));
+            return Ok(());
+        };
+        if let (&[volume], ErrorCode::NotFound) = (&volumes[..], error.code) {
+            let ended = CommandKind::ChangeSnapshots(SnapshotChange::Schedule(volume, None));
+            return shared.administer(ended, PROPOSE_DEADLINE).await.map(drop);
+        }
+        warn!(%error, ?volumes, "a scheduled snapshot has failed, and is tried again");
+        let now = Instant::now();
+        for volume in volumes {
+            self.failures.entry(volume).or_insert((now, now)).1 = now;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,99 @@
+//! Goes through the pins of all chunks: frees the blocks of removed snapshots, adds up what the others
+//! hold, and finds what was written between two.
+//!
+//! Each member frees blocks by itself. A removed snapshot never returns, so members need not agree on
+//! when its blocks go.
+
+use std::collections::HashMap;
+
+use dfs_common::wire::snapshots::{SnapshotSpace, WrittenQuery};
+use dfs_common::{ChainId, ChunkId, ChunkVersion, DataId, LiveSnapshots};
+
+use super::index::{Entry, Health, IndexChange};
+use super::log::Draft;
+use super::{ChunkStore, StoreError};
+
+/// Chunks that are examined while the index is locked once.
+const BATCH_CHUNKS: usize = 256;
+
+/// The same for a search that only looks at the pins.
+const SEARCHED_CHUNKS: usize = 8_192;
+
+type Cursor = Option<(ChainId, ChunkId)>;
+
+impl ChunkStore {
+    /// Visits a batch of the chunks that keep blocks, and returns the last. `None`: there are no more.
+    fn visit_pinned(&self, after: Cursor, mut visit: impl FnMut(ChainId, ChunkId, &Entry)) -> Cursor {
+        let index = self.log.index.read();
+        let mut last = None;
+        for (chain, chunk, entry) in index.pinned_after(after).take(BATCH_CHUNKS) {
+            visit(chain, chunk, entry);
+            last = Some((chain, chunk));
+        }
+        last
+    }
+
+    /// Frees what a batch of chunks keeps for snapshots that are gone. Returns where to go on.
+    pub fn unpin(&self, live: &LiveSnapshots, after: Cursor) -> Result<Cursor, StoreError> {
+        let mut due = Vec::new();
+        let last = self.visit_pinned(after, |chain, chunk, entry| {
+            if entry.has_dead_pins(live) {
+                due.push((chain, chunk));
+            }
+        });
+        for (chain, chunk) in due {
+            self.log
+                .append_state(Draft::state(chain, chunk, ChunkVersion::NONE), |draft, _, index| {
+                    let mut entry = index.get(chunk)?.clone();
+                    entry.unpin(live);
+                    if entry.is_gone() {
+                        entry.health = Health::Sound;
+                    }
+                    (draft.version, draft.chain) = (entry.version, index.chain_of(chunk)?);
+                    Some((entry.seal_state(), IndexChange::State(entry)))
+                })?;
+        }
+        Ok(last)
+    }
+
+    /// The data that a batch of chunks says was written, and the chunk after which to go on.
+    pub fn written(&self, query: WrittenQuery) -> (Vec<DataId>, Option<ChunkId>) {
+        let index = self.log.index.read();
+        let (mut data, mut next) = (Vec::new(), None);
+        for (at, (chunk, entry)) in index
+            .chain_after(query.chain, query.after)
+            .take(SEARCHED_CHUNKS)
+            .enumerate()
+        {
+            if entry.health == Health::Incomplete || entry.is_written(query.volume, query.since..query.until) {
+                data.push(chunk.data);
+            }
+            next = (at + 1 == SEARCHED_CHUNKS).then_some(chunk);
+        }
+        data.dedup();
+        (data, next)
+    }
+
+    /// What only snapshots have of these chains.
+    pub fn snapshot_space(&self, live: &LiveSnapshots, counts: impl Fn(ChainId) -> bool) -> SnapshotSpace {
+        let (mut space, mut owners, mut cursor) = (SnapshotSpace::default(), HashMap::new(), None);
+        loop {
+            cursor = self.visit_pinned(cursor, |chain, _, entry| {
+                for (extent, after, until) in entry.kept_spans().filter(|_| counts(chain)) {
+                    let two = || live.between(after, until).take(2).collect::<Vec<_>>();
+                    let owners = owners.entry((after, until.after, until.volume)).or_insert_with(two);
+                    let bytes = extent.run().data_size_bytes() as u64;
+                    if let [only] = owners[..] {
+                        *space.exclusive.entry(only).or_default() += bytes;
+                    }
+                    if !owners.is_empty() {
+                        *space.volumes.entry(until.volume).or_default() += bytes;
+                    }
+                }
+            });
+            if cursor.is_none() {
+                return space;
+            }
+        }
+    }
+}
