@@ -146,6 +146,22 @@ groups:
         annotations:
           summary: "{{ $value }} feeds of changes are behind"
           description: "Events are lost once the audit trail drops them. Next: dfs feed list."
+      - alert: DfsSnapshotLate
+        expr: dfs_snapshots_late > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} volumes lack their last scheduled snapshot"
+          description: "Next: dfs health detail names them."
+      - alert: DfsBackupOld
+        expr: dfs_backups_old > 0
+        for: 1m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} backups are too old"
+          description: "In a standby, this is the restored backup. Next: dfs health detail."
       - alert: DfsDiskSlow
         # The share of syncs that take over 200 ms.
         expr: >-

@@ -262,6 +262,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
+  - name: snapshots and backups
+    interval: 1m
+    input_series:
+      - series: dfs_snapshots_late{cluster="c", node="meta-1"}
+        values: 0x5 1x5 0x5
+      - series: dfs_backups_old{cluster="c", node="meta-1"}
+        values: 0x5 2x5 0x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{alertname="DfsSnapshotLate"}'
+            value: 1
+          - labels: '{alertname="DfsBackupOld"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+
   - name: machines
     interval: 1m
     input_series:

@@ -54,8 +54,12 @@ fn outdated(manifests: &[Manifest], keep: &Retention, only: Option<&(ClusterId, 
         .into_iter()
         .map(|(source, times)| (source, keep.kept(&times)))
         .collect();
+    // The last backup that lacks no file may have the only copies of those that later ones lack.
+    let whole = manifests.iter().filter(|it| it.skipped == 0);
+    let whole: BTreeMap<_, _> = whole.map(|it| ((it.cluster, &it.path), &it.id)).collect();
     manifests
         .iter()
+        .filter(|it| whole.get(&(it.cluster, &it.path)) != Some(&&it.id))
         .filter(|it| !kept[&(it.cluster, &it.path)].contains(&it.time))
         .map(|it| it.id.clone())
         .collect()

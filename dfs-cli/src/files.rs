@@ -40,7 +40,10 @@ pub(crate) fn make_public_directories(path: &Path) -> anyhow::Result<()> {
 
 /// The directories of an absolute path that do not exist, the deepest first.
 pub(crate) fn missing_directories(path: &Path) -> Vec<&Path> {
-    path.ancestors().take_while(|above| !above.exists()).collect()
+    // The last ancestor of a relative path is empty.
+    path.ancestors()
+        .take_while(|above| !above.exists() && *above != Path::new(""))
+        .collect()
 }
 
 /// Creates a server's data directory, or takes over an existing one. No other user of the machine

@@ -11,6 +11,7 @@ mod delivery;
 mod members;
 mod reason;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -39,6 +40,8 @@ pub(crate) struct Chunks {
     session: Arc<Session>,
     sequence: AtomicU64,
     seen: Mutex<Seen>,
+    /// Chains that this mount has ever changed at ONE.
+    at_one: Mutex<BTreeSet<ChainId>>,
 }
 
 /// A member's answer.
@@ -85,11 +88,30 @@ impl Chunks {
             session,
             sequence: AtomicU64::new(1),
             seen: Mutex::default(),
+            at_one: Mutex::default(),
         }
     }
 
     pub(crate) fn routing(&self) -> &RoutingCache {
         &self.routing
+    }
+
+    fn note_level(&self, chain: ChainId, level: Level) {
+        if level == Level::One {
+            self.at_one.lock().insert(chain);
+        }
+    }
+
+    /// Puts what was written at ONE on a second disk. A snapshot could not get it back from a head
+    /// that returns later.
+    pub(crate) async fn sync_to_quorum(&self, deadline: Instant) -> Result<()> {
+        let chains = self.at_one.lock().clone();
+        for chain in chains {
+            let whose = (self.session.id(), InodeId(0));
+            self.sync(chain, Level::Quorum, (Epoch(u64::MAX), Level::Quorum), whose, deadline)
+                .await?;
+        }
+        Ok(())
     }
 
     /// An id for one mutation, to be used for all its attempts.
@@ -111,6 +133,7 @@ impl Chunks {
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Written> {
+        self.note_level(chain, level);
         let id = self.request_id(session, chain);
         let what = || format!("{} inode {inode} chunk {}", doing(mutation), chunk.index);
         let ask = Ask {
@@ -308,6 +331,7 @@ impl Chunks {
         (session, cut, volume): (SessionId, CutEpoch, VolumeId),
         deadline: Instant,
     ) -> Result<Epoch> {
+        self.note_level(chain, level);
         let what = || format!("truncate of inode {inode} from chunk {from}");
         let ask = Ask {
             inode,

@@ -142,7 +142,10 @@ impl Client {
     async fn change(&self, caller: Caller, op: NamespaceOp) -> Result<NamespaceChange> {
         let (session, deadline) = (&self.mount().session, self.mount().deadline());
         session.check_writable(op.parents().chain(op.subject()))?;
-        let _unpaused = session.unpaused().await;
+        let _unpaused = match &op {
+            NamespaceOp::SetAttributes { set, .. } => session.unpaused_for(set).await,
+            _ => Some(session.unpaused().await),
+        };
         let change = session.change(caller, op, deadline).await?;
         if self.shared.syncs_names {
             session.wait_reported(deadline).await?;

@@ -651,7 +651,13 @@ mod tests {
         let made = key.grant(
             UserId(1_001),
             SessionId(5),
-            (DataId::numbered(9), CutEpoch(2), ChainTableId(1)),
+            DataPlace {
+                data: DataId::numbered(9),
+                cut: CutEpoch(2),
+                table: ChainTableId(1),
+                volume: VolumeId::DEFAULT,
+                snapshot: None,
+            },
             (true, false),
         );
         assert!(key.made(UserId(1_001), &made));

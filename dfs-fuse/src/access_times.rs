@@ -22,7 +22,9 @@ impl AccessTimes {
     /// Whether the next read would set the atime. It must not come from the kernel's cache then.
     pub(crate) fn is_due(self, attributes: &Attributes) -> bool {
         let times = [attributes.atime, attributes.mtime, attributes.ctime];
-        self == Self::Relative && is_outdated(times, crate::convert::timestamp_from_kernel(SystemTime::now()))
+        self == Self::Relative
+            && attributes.inode.snapshot().is_none()
+            && is_outdated(times, crate::convert::timestamp_from_kernel(SystemTime::now()))
     }
 
     /// A read does not fail for the sake of its atime.

@@ -113,10 +113,14 @@ impl KeyService {
         if is_lost || !vault.volumes.get(&file.volume).is_some_and(is_known) {
             return Err(KeyError::ForeignKey(inode).into());
         }
-        self.metadata.record(by, KeyEvent::Shred(inode)).await?;
+        // The request may name the file in a snapshot, where alone it may still exist.
+        self.metadata.record(by, KeyEvent::Shred(file.inode)).await?;
         while !file.key.bytes.is_empty() {
-            let (old, new) = (file.key, None);
-            let erase = KeyServerRequest::Replace(vec![KeyReplacement { inode, old, new }]);
+            let erase = KeyServerRequest::Replace(vec![KeyReplacement {
+                inode: file.inode,
+                old: file.key,
+                new: None,
+            }]);
             self.metadata.ask(erase).await?;
             file = self.metadata.key_of(inode).await?;
         }

@@ -219,6 +219,7 @@ impl Head {
 
     fn read(&mut self, chunk: ChunkId, level: Level) -> Result<usize, ErrorCode> {
         let read = ReadAsk {
+            snapshot: None,
             chunk,
             first: BlockIndex(0),
             blocks: 4,

@@ -94,6 +94,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("dfs-fuse", &["dfs-common", "dfs-metrics", "dfs-tasks", "dfs-client"]),
+    ("dfs-backup", &["dfs-common", "dfs-crypto", "dfs-http", "dfs-client"]),
     ("dfs-otlp", &["dfs-common", "dfs-http", "dfs-metrics", "dfs-tasks"]),
     ("dfs-console", &["dfs-common"]),
     (
@@ -118,6 +119,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "dfs-storage",
             "dfs-client",
             "dfs-fuse",
+            "dfs-backup",
         ],
     ),
 ];

@@ -124,7 +124,19 @@ const ALL: &[Long] = &[
         name: "health",
         takes: "25 min",
         what: "raises and clears every code of `dfs health` on real clusters",
-        run: |more| ignored_tests(&with(&["administration::"], more)),
+        run: |more| ignored_tests(&with(&["administration::", "--skip", "_at_length::"], more)),
+    },
+    Long {
+        name: "snapshots",
+        takes: "15 min",
+        what: "databases in 20 snapshots, snapshots through 40 power cuts, and their cost with 500,000 files",
+        run: |more| ignored_tests(&with(&["snapshots_at_length::"], more)),
+    },
+    Long {
+        name: "backups",
+        takes: "40 min",
+        what: "a lost cluster restored from SeaweedFS; times and memory beside restic; both from conda-forge",
+        run: |more| ignored_tests(&with(&["backups_at_length::"], more)),
     },
     Long {
         name: "feed",

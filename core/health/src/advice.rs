@@ -40,9 +40,8 @@ pub const fn advice(code: ErrorCode) -> &'static str {
         }
         E::LockConflict | E::Deadlock | E::NoLocks | E::LocksUnknown => "`dfs lock list PATH` shows who has the locks",
         E::OtherVolume => "copy the file instead, as mv does",
-        E::TextBusy | E::ReadOnly => {
-            "end the program that runs from the file, on any mount; or replace the file by a rename"
-        }
+        E::ReadOnly => "copy the file out of the snapshot; a standby becomes writable with `dfs backup promote`",
+        E::TextBusy => "end the program that runs from the file, on any mount; or replace the file by a rename",
         E::StaleInode => "another mount has removed it; look up the path again",
         E::ConditionFailed | E::StaleCut => "another mount kept changing the file; try again",
         E::Incompatible | E::BadMessage => "run the same version of dfs on all machines: `dfs version`",

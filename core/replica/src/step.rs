@@ -164,7 +164,7 @@ impl ReplicaCore {
 
 #[cfg(test)]
 mod tests {
-    use dfs_common::wire::storage::{FileRuns, RunsWanted, StorageResponse};
+    use dfs_common::wire::storage::{FileRuns, StorageResponse};
     use dfs_common::{
         BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch,
         ErrorCode, HybridClock, MemberState, RequestId, Rest, SessionId, StorageId, Timestamp,

@@ -102,7 +102,7 @@ impl Backup {
                 .own_snapshots()
                 .await?
                 .iter()
-                .filter(|it| !manifest.snapshots.contains(it) && it.held_until.is_none())
+                .filter(|it| !manifest.snapshots.contains(it) && !it.is_held(manifest.time))
             {
                 self.cluster
                     .admin

@@ -236,6 +236,7 @@ pub(super) async fn stop(path: &Path, to: &Location, arguments: &ClusterArgs) ->
         .await?
         .iter()
         .filter(|it| it.made_by == MadeBy::Backup && it.name.as_str().starts_with(&prefix))
+        .filter(|it| !it.is_held(moment::now()))
     {
         admin
             .change_snapshots(SnapshotChange::Remove(snapshot.id))

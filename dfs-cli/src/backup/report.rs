@@ -41,7 +41,11 @@ pub(crate) async fn with_progress<T>(
             ))
             .await
         {
-            None => return Err(Failure::new("interrupted; run it again to go on")),
+            None => {
+                return Err(Failure::new(
+                    "interrupted; run it again, a restore from a backup with --overwrite",
+                ));
+            }
             Some(Ok(outcome)) => return outcome,
             Some(Err(_)) => {}
         }

@@ -165,9 +165,14 @@ impl Follower<'_> {
         let job = Job {
             repository: &self.repository,
             manifest: &next,
-            existing: Existing::Mirror,
+            // The standby may have the only copies of files that a backup could not read.
+            existing: if next.skipped == 0 {
+                Existing::Mirror
+            } else {
+                Existing::Replace
+            },
             paths: &[],
-            before: before.as_ref(),
+            before: before.as_ref().filter(|before| before.skipped == 0 || next.skipped > 0),
             tally: Arc::default(),
         };
         job.write_to(&self.target, Some(Principalship::Mirror)).await?;

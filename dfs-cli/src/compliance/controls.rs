@@ -18,6 +18,7 @@ pub(super) enum Section {
     Integrity,
     Findings,
     Trail,
+    Backups,
 }
 
 impl Section {
@@ -33,6 +34,7 @@ impl Section {
             Self::Integrity => "Integrity of stored data",
             Self::Findings => "Failures and their end",
             Self::Trail => "Audit trail",
+            Self::Backups => "Snapshots and backups",
         }
     }
 }
@@ -79,7 +81,9 @@ const fn control(
 }
 
 use Framework::{Gdpr, Iso27001, Soc2};
-use Section::{Access, Administration, Durability, Encryption, Findings, Grants, Integrity, Refusals, Sessions, Trail};
+use Section::{
+    Access, Administration, Backups, Durability, Encryption, Findings, Grants, Integrity, Refusals, Sessions, Trail,
+};
 
 #[rustfmt::skip]
 pub(super) const CONTROLS: &[Control] = &[
@@ -89,7 +93,7 @@ pub(super) const CONTROLS: &[Control] = &[
     control(Gdpr, "Art. 30(1)(g)", "Records of processing: description of the security measures", &[Encryption, Durability]),
     control(Gdpr, "Art. 32(1)(a)", "Encryption of personal data", &[Encryption]),
     control(Gdpr, "Art. 32(1)(b)", "Confidentiality, integrity, availability and resilience", &[Access, Integrity, Durability]),
-    control(Gdpr, "Art. 32(1)(c)", "Restoring availability after an incident", &[Durability, Findings]),
+    control(Gdpr, "Art. 32(1)(c)", "Restoring availability after an incident", &[Durability, Backups, Findings]),
     control(Gdpr, "Art. 32(1)(d)", "Regular testing of the measures", &[Integrity, Trail]),
     control(Gdpr, "Art. 32(4)", "People with access act on instructions only", &[Grants, Administration]),
     control(Gdpr, "Art. 33(5)", "Documentation of breaches", &[Refusals, Sessions, Findings, Trail]),
@@ -101,7 +105,7 @@ pub(super) const CONTROLS: &[Control] = &[
     control(Soc2, "CC7.2", "Monitoring for anomalies", &[Refusals, Findings, Trail]),
     control(Soc2, "CC7.4", "Response to security incidents", &[Sessions]),
     control(Soc2, "CC8.1", "Change management", &[Administration]),
-    control(Soc2, "A1.2", "Recovery infrastructure", &[Durability]),
+    control(Soc2, "A1.2", "Recovery infrastructure", &[Durability, Backups]),
     control(Soc2, "PI1.5", "Complete and accurate storage", &[Integrity]),
     control(Iso27001, "5.15", "Access control", &[Access]),
     control(Iso27001, "5.16", "Identity management", &[Grants]),
@@ -110,6 +114,7 @@ pub(super) const CONTROLS: &[Control] = &[
     control(Iso27001, "8.2", "Privileged access rights", &[Administration, Sessions]),
     control(Iso27001, "8.3", "Information access restriction", &[Access, Refusals]),
     control(Iso27001, "8.5", "Secure authentication", &[Encryption, Refusals]),
+    control(Iso27001, "8.13", "Information backup", &[Backups]),
     control(Iso27001, "8.14", "Redundancy of information processing facilities", &[Durability]),
     control(Iso27001, "8.15", "Logging", &[Trail]),
     control(Iso27001, "8.16", "Monitoring activities", &[Findings, Refusals]),

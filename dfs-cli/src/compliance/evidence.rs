@@ -70,6 +70,7 @@ pub(super) fn all(facts: &Facts) -> Vec<Evidence> {
         integrity(facts),
         findings(facts),
         trail(facts),
+        backups(facts),
     ]
 }
 
@@ -460,5 +461,28 @@ fn trail(facts: &Facts) -> Evidence {
         ),
         command: "dfs audit export FILE; dfs audit verify FILE --ca ca.pem",
         tables: Vec::new(),
+    }
+}
+
+fn backups(facts: &Facts) -> Evidence {
+    let backups = &facts.protection.backups;
+    let rows = backups.iter().map(|(key, status)| {
+        let last = if status.is_complete {
+            utc(status.since)
+        } else {
+            "none".to_owned()
+        };
+        vec![key.path.clone(), key.url.clone(), last]
+    });
+    Evidence {
+        section: Section::Backups,
+        summary: format!(
+            "At present there are {}, {} for them, and {} with a complete backup",
+            count(facts.snapshots, "snapshot"),
+            count(facts.protection.schedules.len(), "schedule"),
+            count(backups.values().filter(|status| status.is_complete).count(), "path"),
+        ),
+        command: "dfs snapshot list; dfs backup list URL",
+        tables: vec![sheet("Backups", &["path", "repository", "last backup"], rows.collect())],
     }
 }

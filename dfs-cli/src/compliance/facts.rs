@@ -10,6 +10,7 @@ use dfs_common::config::CipherLibrary;
 use dfs_common::wire::audit::{AUDIT_PATHS_MAX, AuditSettings};
 use dfs_common::wire::meta::{ClusterStatus, MetaDamage};
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
+use dfs_common::wire::snapshots::Protection;
 use dfs_common::wire::storage::ScrubReport;
 use dfs_common::{
     HealthEvent, InodeId, MetaId, NodeName, Policy, Principal, PrincipalName, StorageId, Timestamp, TokenInfo,
@@ -48,6 +49,8 @@ pub(super) struct Facts {
     pub(super) scrubs: Vec<(StorageId, dfs_common::Result<ScrubReport>)>,
     pub(super) damage: Vec<(MetaId, dfs_common::Result<Vec<MetaDamage>>)>,
     pub(super) findings: Vec<HealthEvent>,
+    pub(super) protection: Protection,
+    pub(super) snapshots: usize,
 }
 
 /// The audit trail itself.
@@ -141,6 +144,8 @@ pub(super) async fn gather(loaded: &Loaded, period: Range<Timestamp>) -> Outcome
         cipher_library: loaded.config.cipher_library,
         has_key_service: !loaded.config.keys.is_empty(),
         damage: client.meta_damage().await,
+        protection: client.protection().await?,
+        snapshots: client.snapshots().await?.len(),
         users,
         status,
         scrubs,

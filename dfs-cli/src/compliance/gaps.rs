@@ -9,7 +9,7 @@ use crate::output::utc;
 const ALWAYS: [&str; 13] = [
     "Key rotation: it replaces the keys that wrap the keys of files. Those of the files themselves, and that of the \
      metadata, are never replaced",
-    "Backups: dfs makes none. Replicas do not protect against a removal, and the trash of a directory only for a time",
+    "That backups can be restored: dfs backup drill shows it. Shredding does not reach them",
     "Connections with an invalid, expired or revoked certificate: only the logs of servers have them. Failed log-ins \
      are among the refused requests, unless they failed at an identity provider",
     "Reading and writing the content of files: this report has only refusals. In volumes with --record-opens, dfs audit \
@@ -52,6 +52,11 @@ pub(super) fn gaps(facts: &Facts) -> Vec<String> {
         .any(|event| event.problem.code == HealthCode::DataLost)
     {
         gaps.push("The content of lost data: see the findings with the code DATA_LOST".to_owned());
+    }
+    if !facts.protection.backups.values().any(|backup| backup.is_complete) {
+        gaps.push(
+            "Backups: the cluster knows of none. Replicas and snapshots do not protect against its loss".to_owned(),
+        );
     }
     if !facts.has_key_service {
         gaps.push("Rotation and shredding: this cluster has no key service, so all clients share one key".to_owned());

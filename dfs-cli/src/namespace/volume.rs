@@ -50,7 +50,14 @@ pub(crate) fn run(verb: &VolumeVerb) -> Outcome {
         } => {
             let (volume, found) = block_on(async {
                 let (client, volume, found) = containing(path, cluster, Use::Destroy).await?;
+                let snapshots = client.snapshots().await?;
                 client.close().await;
+                if found.inode == volume.root && snapshots.iter().any(|it| it.volume == volume.id) {
+                    return Err(Failure::new(format!(
+                        "{} has snapshots; remove them first: dfs snapshot list",
+                        volume.path
+                    )));
+                }
                 Outcome::Ok((volume, found))
             })?;
             if found.inode != volume.root {

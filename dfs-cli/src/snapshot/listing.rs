@@ -143,7 +143,7 @@ const fn kind_name(kind: FileKind) -> &'static str {
 }
 
 #[derive(Debug, Serialize)]
-struct Change {
+struct Row {
     change: &'static str,
     kind: &'static str,
     path: String,
@@ -189,16 +189,16 @@ pub(super) async fn diff(path: &Path, (from, to): (&SnapshotName, Option<&Snapsh
             Difference::Modified => ("modified", None),
             Difference::Renamed(from) => ("renamed", Some(text(&from))),
         };
-        Change {
+        Row {
             change,
             kind: kind_name(kind),
             path: text(&path),
             from,
         }
     };
-    let changes: Vec<Change> = found?.into_iter().map(change).collect();
+    let changes: Vec<Row> = found?.into_iter().map(change).collect();
     output::print(show.output, &changes, || {
-        for Change {
+        for Row {
             change,
             kind,
             path,

@@ -88,7 +88,7 @@ impl Client {
             };
             return self.entry(caller, op).await;
         };
-        let _unpaused = mount.session.unpaused().await;
+        let _unpaused = mount.session.unpaused_for(&set).await;
         let deferred = {
             let mut inner = file.inner.lock();
             let deferred = inner.defer(&set, mount.session.file_clock.now(), mount.now_ms());

@@ -83,6 +83,7 @@ impl Client {
 
     async fn write_from(&self, handle: FileHandleId, bytes: (u64, &Bytes), origin: Origin) -> Result<u32> {
         let handle = self.handle(handle).await?;
+        self.mount().session.check_writable([])?;
         // A paused mount still serves callbacks, for which its kernel writes pages back.
         // Their fsync waits instead.
         let _unpaused = match origin {

@@ -338,6 +338,7 @@ impl Buffers for Mount {
             .map(|file| file.inode)
             .collect();
         let has_ended = self.end_growth(&growing, deadline).await;
+        let synced = synced.and(self.chunks.sync_to_quorum(deadline).await);
         let outcome = synced.and(self.session.wait_reported(deadline).await);
         outcome
             .inspect_err(|error| tracing::warn!("a snapshot cannot have this mount's writes: {error}"))

@@ -88,7 +88,7 @@ impl Mount {
         loop {
             let until = last.min(Instant::now() + PATIENCE);
             let error = match self.lease_by(file, until, last).await {
-                Err(error) if error.code != ErrorCode::SessionExpired => error,
+                Err(error) if !matches!(error.code, ErrorCode::SessionExpired | ErrorCode::ReadOnly) => error,
                 outcome => return outcome,
             };
             if !self.session.note_leader_away() {

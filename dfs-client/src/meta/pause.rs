@@ -10,6 +10,7 @@ use std::time::Duration;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::lease::Recalls;
 use dfs_common::wire::meta::MetaRequest;
+use dfs_common::wire::namespace::{SetAttributes, SetTime};
 use dfs_common::wire::snapshots::{PAUSE_MAX_MS, PauseId, Paused};
 use dfs_common::{ErrorCode, InodeId, Result, SessionId};
 use parking_lot::Mutex;
@@ -47,6 +48,19 @@ impl Session {
     /// dropped. A call must not have two of them.
     pub(crate) async fn unpaused(&self) -> RwLockReadGuard<'_, ()> {
         self.pause.gate.read().await
+    }
+
+    /// The atime of a read does not wait: its pages are locked, and another mount may wait for them.
+    pub(crate) async fn unpaused_for(&self, set: &SetAttributes) -> Option<RwLockReadGuard<'_, ()>> {
+        let of_read = SetAttributes {
+            atime: Some(SetTime::Now),
+            ctime: set.ctime,
+            ..SetAttributes::default()
+        };
+        if set.ctime.is_some() && *set == of_read {
+            return None;
+        }
+        Some(self.unpaused().await)
     }
 
     pub(crate) fn check_writable(&self, inodes: impl IntoIterator<Item = InodeId>) -> Result<()> {

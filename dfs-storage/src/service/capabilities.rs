@@ -258,6 +258,16 @@ mod tests {
         }
     }
 
+    fn place(data: u64, cut: CutEpoch) -> dfs_common::access::DataPlace {
+        dfs_common::access::DataPlace {
+            data: DataId::numbered(data),
+            cut,
+            table: ChainTableId(1),
+            volume: dfs_common::VolumeId::DEFAULT,
+            snapshot: None,
+        }
+    }
+
     #[test]
     fn a_user_reaches_what_the_capabilities_name_and_nothing_else() {
         let known = Capabilities::default();
@@ -266,18 +276,8 @@ mod tests {
             checked.err().map(|error| error.code)
         };
         assert_eq!(code(ALICE, &read(9, 5)), Some(ErrorCode::NoCapability));
-        let reads = key(3).grant(
-            ALICE,
-            SessionId(5),
-            (DataId::numbered(9), CutEpoch(1), ChainTableId(1)),
-            (true, false),
-        );
-        let writes = key(3).grant(
-            ALICE,
-            SessionId(5),
-            (DataId::numbered(10), CutEpoch(1), ChainTableId(1)),
-            (false, true),
-        );
+        let reads = key(3).grant(ALICE, SessionId(5), place(9, CutEpoch(1)), (true, false));
+        let writes = key(3).grant(ALICE, SessionId(5), place(10, CutEpoch(1)), (false, true));
         known.present(Some(key(3)), ALICE, &[reads, writes]).unwrap();
         assert_eq!(code(ALICE, &read(9, 5)), None);
         assert_eq!(code(ALICE, &read(10, 5)), None, "to complete a block");
@@ -327,12 +327,7 @@ mod tests {
     #[test]
     fn capabilities_end_with_their_epoch_and_cannot_be_made_up() {
         let known = Capabilities::default();
-        let capability = key(3).grant(
-            ALICE,
-            SessionId(5),
-            (DataId::numbered(9), CutEpoch::NONE, ChainTableId(1)),
-            (true, true),
-        );
+        let capability = key(3).grant(ALICE, SessionId(5), place(9, CutEpoch::NONE), (true, true));
         assert!(known.present(Some(key(3)), BOB, &[capability]).is_err());
         assert!(known.present(None, ALICE, &[capability]).is_err());
         known.present(Some(key(3)), ALICE, &[capability]).unwrap();
@@ -347,7 +342,7 @@ mod tests {
     fn an_old_session_stays_when_many_new_ones_use_the_file() {
         let known = Capabilities::default();
         let grant = |epoch, session| {
-            let of = (DataId::numbered(9), CutEpoch::NONE, ChainTableId(1));
+            let of = place(9, CutEpoch::NONE);
             key(epoch).grant(ALICE, SessionId(session), of, (true, true))
         };
         for session in 5..200 {

@@ -688,11 +688,11 @@ mod tests {
             let mut naive: Vec<Option<(u64, u16, u16)>> = vec![None; 100];
             for (version, (first, blocks)) in (1_u64..).zip(steps) {
                 if blocks == 0 {
-                    entry.replace(first, u32::MAX, None);
+                    replace(&mut entry.extents, first..u32::MAX, None);
                     naive[first as usize..].fill(None);
                 } else {
                     let new = extent(first, blocks, version);
-                    entry.replace(first, new.end(), Some(new));
+                    replace(&mut entry.extents, first..new.end(), Some(new));
                     for position in 0..blocks {
                         let length = if position + 1 == blocks { 100 } else { 4096 };
                         naive[first as usize + position as usize] = Some((version, position, length));

@@ -108,6 +108,8 @@ pub(super) struct State {
     pub(super) since_maintain_bytes: u64,
     /// Bytes appended since the store was opened.
     pub(super) appended_bytes: u64,
+    /// Records that have added data.
+    pub(super) admitted: u64,
     /// Approximate number of bytes appended since the last sync began: records that were being
     /// written at that moment may be on either side.
     pub(super) unsynced_bytes: u64,
@@ -289,6 +291,7 @@ impl Log {
         state.since_checkpoint_bytes += length as u64;
         state.since_maintain_bytes += length as u64;
         state.appended_bytes += length as u64;
+        state.admitted += u64::from(draft.urgency == Urgency::Data);
         state.unsynced_bytes += length as u64;
         Ok(place)
     }
@@ -570,6 +573,7 @@ impl State {
             checkpointed: start.checkpointed,
             since_maintain_bytes: 0,
             appended_bytes: 0,
+            admitted: 0,
             unsynced_bytes: 0,
             staged: HashMap::new(),
         }

@@ -282,13 +282,21 @@ impl ChunkStore {
 
     /// Runs `append`. If there is no room, compacts some segments and tries again.
     fn with_room(&self, append: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
-        for _ in 0..COMPACT_STEPS_WHEN_FULL {
+        let (mut steps, mut admitted) = (0, None);
+        while steps < COMPACT_STEPS_WHEN_FULL {
             match append() {
                 Err(StoreError::NoSpace { .. }) => {}
                 done => return done,
             }
+            // If other writers have taken the room that a step has made, the store is not full.
+            let now = self.log.lock().admitted;
+            steps = if admitted.replace(now).is_some_and(|before| before < now) {
+                1
+            } else {
+                steps + 1
+            };
             let step = self.log.maintain(&|_| Some(Duration::ZERO))?;
-            if !(step.more || step.checkpointed || step.reclaimed_bytes > 0) {
+            if !(step.more || step.checkpointed || step.reclaimed_bytes > 0) && self.log.lock().admitted == now {
                 break;
             }
         }

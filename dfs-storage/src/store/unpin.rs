@@ -11,10 +11,12 @@ use dfs_common::{ChainId, ChunkId, ChunkVersion, DataId, LiveSnapshots};
 
 use super::index::{Entry, Health, IndexChange};
 use super::log::Draft;
+use super::types::Urgency;
 use super::{ChunkStore, StoreError};
 
 /// Chunks that are examined while the index is locked once.
 const BATCH_CHUNKS: usize = 256;
+const BATCH_EXTENTS: usize = 8_192;
 
 /// The same for a search that only looks at the pins.
 const SEARCHED_CHUNKS: usize = 8_192;
@@ -25,10 +27,14 @@ impl ChunkStore {
     /// Visits a batch of the chunks that keep blocks, and returns the last. `None`: there are no more.
     fn visit_pinned(&self, after: Cursor, mut visit: impl FnMut(ChainId, ChunkId, &Entry)) -> Cursor {
         let index = self.log.index.read();
-        let mut last = None;
+        let (mut last, mut extents) = (None, 0);
         for (chain, chunk, entry) in index.pinned_after(after).take(BATCH_CHUNKS) {
             visit(chain, chunk, entry);
             last = Some((chain, chunk));
+            extents += entry.pins.iter().map(|pin| pin.kept.len()).sum::<usize>();
+            if extents >= BATCH_EXTENTS {
+                break;
+            }
         }
         last
     }
@@ -42,16 +48,30 @@ impl ChunkStore {
             }
         });
         for (chain, chunk) in due {
-            self.log
-                .append_state(Draft::state(chain, chunk, ChunkVersion::NONE), |draft, _, index| {
-                    let mut entry = index.get(chunk)?.clone();
-                    entry.unpin(live);
-                    if entry.is_gone() {
-                        entry.health = Health::Sound;
-                    }
-                    (draft.version, draft.chain) = (entry.version, index.chain_of(chunk)?);
-                    Some((entry.seal_state(), IndexChange::State(entry)))
-                })?;
+            let append = |urgency| {
+                self.log
+                    .append_state(
+                        Draft {
+                            urgency,
+                            ..Draft::state(chain, chunk, ChunkVersion::NONE)
+                        },
+                        |draft, _, index| {
+                            let mut entry = index.get(chunk)?.clone();
+                            entry.unpin(live);
+                            if entry.is_gone() {
+                                entry.health = Health::Sound;
+                            }
+                            (draft.version, draft.chain) = (entry.version, index.chain_of(chunk)?);
+                            Some((entry.seal_state(), IndexChange::State(entry)))
+                        },
+                    )
+                    .map(drop)
+            };
+            // These records can be large. The reserve is used only when compaction has nothing more to give.
+            match self.with_room(|| append(Urgency::Data)) {
+                Err(StoreError::NoSpace { .. }) => append(Urgency::Essential)?,
+                done => done?,
+            }
         }
         Ok(last)
     }
@@ -79,7 +99,7 @@ impl ChunkStore {
         let (mut space, mut owners, mut cursor) = (SnapshotSpace::default(), HashMap::new(), None);
         loop {
             cursor = self.visit_pinned(cursor, |chain, _, entry| {
-                for (extent, after, until) in entry.kept_spans().filter(|_| counts(chain)) {
+                for (extent, after, until) in counts(chain).then(|| entry.kept_spans()).into_iter().flatten() {
                     let two = || live.between(after, until).take(2).collect::<Vec<_>>();
                     let owners = owners.entry((after, until.after, until.volume)).or_insert_with(two);
                     let bytes = extent.run().data_size_bytes() as u64;

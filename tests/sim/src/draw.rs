@@ -53,6 +53,9 @@ impl Schedule {
         };
         faults(&mut random, character, &mut steps);
         ops(&mut random, &mut steps);
+        if seed % SNAPSHOTS_EVERY == SNAPSHOTS_EVERY / 2 {
+            snapshots(&mut random, &mut steps);
+        }
         steps.sort_by_key(|step| step.at_ms);
         Self { seed, character, steps }
     }
@@ -299,5 +302,20 @@ fn ops(random: &mut Random, steps: &mut Vec<Step>) {
             });
             at += random.between(20, 500);
         }
+    }
+}
+
+/// One seed in this many has snapshots.
+const SNAPSHOTS_EVERY: u64 = 10;
+
+fn snapshots(random: &mut Random, steps: &mut Vec<Step>) {
+    let mut at_ms = random.between(300, 900);
+    while at_ms < STORM_MS {
+        let removed = random.chance(35).then(|| random.below(8) as usize);
+        steps.push(Step {
+            at_ms,
+            what: What::Snapshot { removed },
+        });
+        at_ms += random.between(20, 900);
     }
 }

@@ -64,7 +64,10 @@ impl World {
         if !self.lost(GROUP, node) {
             let delay = self.delay_ms();
             // Sessions are not simulated: the empty list admits every one.
-            let sessions = LiveSessions::default();
+            let sessions = LiveSessions {
+                snapshots: self.snapshots.list.clone(),
+                ..LiveSessions::default()
+            };
             let answer = HeartbeatAnswer {
                 lease,
                 stand_aside: self.group.leases.aside(heartbeat.node).is_some(),

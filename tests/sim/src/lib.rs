@@ -50,6 +50,7 @@ pub mod scale;
 pub mod schedule;
 mod seams;
 pub mod shrink;
+mod snapshots;
 mod store_work;
 mod stories;
 mod trace;

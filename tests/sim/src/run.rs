@@ -170,12 +170,27 @@ impl World {
                 let _ = store.maintain(&|_| Some(std::time::Duration::ZERO));
             }
         }
+        self.unpin();
         self.after(UPKEEP_MS, Event::Upkeep);
+    }
+
+    /// Frees the blocks of the snapshots that were gone at the last call.
+    fn unpin(&mut self) {
+        let list = std::mem::replace(&mut self.snapshots.settled, self.snapshots.list.clone());
+        for node in self
+            .nodes
+            .iter()
+            .filter(|node| node.paused_until_ms <= self.now && list.revision > 0)
+        {
+            // A run has fewer chunks than one batch.
+            let _ = node.store().map(|store| store.unpin(&list, None));
+        }
     }
 
     fn take_step(&mut self, at: usize) {
         match self.schedule.steps[at].what {
             What::Fault(fault) => self.strike(fault),
+            What::Snapshot { removed } => self.snapshots.change(removed),
             What::Client { client, op } => {
                 self.clients[client].queue.push_back(op);
                 self.client(client);
@@ -261,6 +276,7 @@ impl World {
             self.run(until);
             self.now = self.now.max(until);
         }
+        self.unpin();
         self.judge_forgotten();
         if self.violation.is_none() {
             self.judge();

@@ -311,8 +311,17 @@ impl Op {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum What {
     Fault(Fault),
-    Client { client: usize, op: Op },
-    Name { namer: usize },
+    Client {
+        client: usize,
+        op: Op,
+    },
+    Name {
+        namer: usize,
+    },
+    /// A snapshot is made, or else the one at this place among the present ones is removed.
+    Snapshot {
+        removed: Option<usize>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -75,6 +75,7 @@ impl World {
                         self.fail("I5", format!("storage-{}: {detail}", at + 1));
                     }
                     self.watch_cut(at, chunk, (before, version), origin);
+                    self.watch_generation(chunk, (before, version), origin.generation);
                 }
                 self.note(at, "apply", chunk.data.number, version.epoch.0 << 32 | version.counter);
                 input
@@ -97,6 +98,7 @@ impl World {
                 self.note(at, "forget", chunks.len() as u64, 0);
                 if !chunks.is_empty() {
                     self.fired(Kind::Forgotten);
+                    chunks.iter().for_each(|&tombstone| self.watch_forgetting(tombstone));
                     self.forgotten.extend(chunks.iter().map(|&(chunk, _)| chunk));
                 }
                 execute(self, work)?

@@ -19,6 +19,7 @@ use crate::node::Node;
 use crate::outcome::Violation;
 use crate::random::Random;
 use crate::schedule::{CHUNKS, CLIENTS, DOOMED, Kind, NAMERS, NODES, Schedule};
+use crate::snapshots::Snapshots;
 use crate::trace::{Log, Trace};
 use crate::watch::Watch;
 
@@ -49,6 +50,7 @@ pub(crate) struct World {
     /// Chunks whose tombstone some member has forgotten.
     pub(crate) forgotten: BTreeSet<ChunkId>,
     pub(crate) undecided: u64,
+    pub(crate) snapshots: Snapshots,
     pub(crate) trace: Trace,
     pub(crate) violation: Option<Violation>,
 }
@@ -81,6 +83,7 @@ impl World {
             rows: vec![CutEpoch::NONE; (CHUNKS + DOOMED) as usize],
             forgotten: BTreeSet::new(),
             undecided: 0,
+            snapshots: Snapshots::default(),
             trace: Trace::new(log),
             violation: None,
             schedule: schedule.clone(),

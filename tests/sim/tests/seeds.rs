@@ -29,3 +29,11 @@ fn seeds_do_something_and_nothing_is_violated() {
     }
     assert!(answers > 30_000, "{answers} answers in 100 seeds");
 }
+
+#[test]
+fn snapshots_keep_their_blocks_through_all_faults() {
+    for seed in (105..700).step_by(10) {
+        let outcome = run(&Schedule::draw(seed), Log::Off);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+    }
+}

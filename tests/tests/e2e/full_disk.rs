@@ -39,8 +39,10 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
 
     drop_caches(&cluster.mount);
     assert_eq!(sum("kept"), kept);
+    // A full disk is no fault. But a loop device on a busy machine may be so slow that its node stands aside.
     let health = cluster.admin(&["health", "detail"]);
-    assert!(health.ok(), "a full disk is no fault: {}", health.stdout);
+    assert!(health.ok() || health.stdout.contains("DISK_SLOW"), "{}", health.stdout);
+    cluster.wait_healthy(Duration::from_mins(1));
     shell(&format!(
         "mkdir {0} && mv {0} {0}.moved && rmdir {0}.moved",
         at.join("names").display()

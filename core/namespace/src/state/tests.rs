@@ -14,6 +14,7 @@ mod holds;
 mod locks;
 mod principals;
 mod quotas;
+mod snapshots;
 mod tokens;
 mod trash;
 mod usage;

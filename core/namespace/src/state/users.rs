@@ -161,7 +161,8 @@ impl<S: Store> State<S> {
                 return Ok(key.grant(id, session, self.snapshot_data(session, &user, inode)?, (true, false)));
             }
             let (allowed, data) = data_rights(&Checker::new(rows, self.hasher.as_ref(), session, &user), inode)?;
-            Ok(key.grant(id, session, data, allowed))
+            let is_standby = cache.snapshots.protection.standby.is_some();
+            Ok(key.grant(id, session, data, (allowed.0, allowed.1 && !is_standby)))
         })())
     }
 

@@ -395,6 +395,8 @@ impl Cluster {
                 let runs = self.data(chain, |data| Ok(data.file_runs(id, from, wanted)))?;
                 (StorageResponse::FileRuns(runs), Bytes::new())
             }
+            // These nodes keep no old blocks.
+            StorageRequest::Snapshots(_) => (StorageResponse::Synced, Bytes::new()),
             other => panic!("no mount asks for {other:?}"),
         };
         Ok((response, payload))

@@ -1,5 +1,9 @@
 //! What the processes of one seed have done and seen.
 
+use std::ops::Range;
+
+use dfs_common::Snapshot;
+
 use super::plan::{Action, Fault, FaultKind, Object};
 
 /// The value of a name that does not exist, and the first value of everything else.
@@ -61,6 +65,9 @@ pub struct History {
     pub faults: Vec<Fault>,
     /// Mounts whose session was ended, and when.
     pub evictions: Vec<(usize, Moment)>,
+    /// Each attempt, with the snapshot if it has succeeded.
+    pub snapshots: Vec<(Range<Moment>, Option<Snapshot>)>,
+    pub snapshot_reads: Vec<Recorded>,
     /// The content of the log at the end.
     pub log: Vec<u8>,
 }

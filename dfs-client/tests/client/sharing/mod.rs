@@ -63,6 +63,17 @@ fn appenders_go_on_beside_one_that_was_stopped_or_evicted() {
 }
 
 #[test]
+fn a_snapshot_has_every_change_that_had_returned_on_any_mount() {
+    let first = from_environment("SHARING_FROM", 1);
+    for seed in first..first + from_environment("SHARING_SEEDS", seeds(1_000)) {
+        let outcome = run(&Plan::with_snapshots(seed), Log::On);
+        if let Err(violation) = outcome.verdict {
+            panic!("{}\nseed {seed}: {violation}", outcome.log.join("\n"));
+        }
+    }
+}
+
+#[test]
 fn appends_under_a_hold_outlast_an_election() {
     for seed in 1..=seeds(100) {
         if let Err(violation) = run(&Plan::of_expired_hold(seed), Log::Off).verdict {
@@ -129,7 +140,12 @@ fn planted_bugs_are_found() {
     let mut missed = Vec::new();
     for &bug in Bug::LEASES {
         plant(Some(bug));
-        let found = (1..=most).find_map(|seed| Some((seed, run(&Plan::draw(seed), Log::Off).verdict.err()?)));
+        let plan = if matches!(bug, Bug::PauseUnawaited | Bug::PauseUnflushed) {
+            Plan::with_snapshots
+        } else {
+            Plan::draw
+        };
+        let found = (1..=most).find_map(|seed| Some((seed, run(&plan(seed), Log::Off).verdict.err()?)));
         plant(None);
         match found {
             Some((seed, violation)) => println!("| `{bug:?}` | {} | {seed} | {} |", bug.name(), violation.invariant),

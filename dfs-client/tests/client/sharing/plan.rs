@@ -95,6 +95,8 @@ pub struct Plan {
     pub seed: u64,
     pub mounts: Vec<MountPlan>,
     pub faults: Vec<Fault>,
+    /// The pause before each snapshot.
+    pub snapshots: Vec<u64>,
 }
 
 impl Plan {
@@ -113,7 +115,20 @@ impl Plan {
             // One mount has both, the second while it still suffers from the first.
             (second.mount, second.at_ms) = (first.mount, first.at_ms + dice.below(first.lasts_ms));
         }
-        Self { seed, mounts, faults }
+        Self {
+            seed,
+            mounts,
+            faults,
+            snapshots: Vec::new(),
+        }
+    }
+
+    pub fn with_snapshots(seed: u64) -> Self {
+        let dice = &mut Dice::new(!seed);
+        Self {
+            snapshots: (0..6).map(|_| dice.below(STORM_MS / 4)).collect(),
+            ..Self::draw(seed)
+        }
     }
 
     /// All mounts use the log, and the first one has this fault right after a write.
@@ -128,7 +143,12 @@ impl Plan {
             follows_write: true,
         };
         let faults = vec![fault];
-        Self { seed, mounts, faults }
+        Self {
+            seed,
+            mounts,
+            faults,
+            snapshots: Vec::new(),
+        }
     }
 
     /// The first mount has created the log, and syncs each append to it. It is paused for so long
@@ -172,7 +192,12 @@ impl Plan {
             fault(FaultKind::Pause, at_ms, lasts_ms),
             fault(FaultKind::Delay { most_ms }, at_ms - 50, 4_000),
         ];
-        Self { seed, mounts, faults }
+        Self {
+            seed,
+            mounts,
+            faults,
+            snapshots: Vec::new(),
+        }
     }
 
     /// The first mount has created the log and appends to it until an election, in which its hold
@@ -200,7 +225,12 @@ impl Plan {
             follows_write: false,
         };
         let faults = vec![fault];
-        Self { seed, mounts, faults }
+        Self {
+            seed,
+            mounts,
+            faults,
+            snapshots: Vec::new(),
+        }
     }
 }
 

@@ -100,6 +100,36 @@ impl Process {
         self.history.lock().log = content.to_vec();
     }
 
+    /// A snapshot counts like reads during its creation. The storage nodes here keep no old data.
+    pub async fn read_snapshots(&mut self) {
+        let (present, snapshots) = (self.shared.clone(), self.history.lock().snapshots.clone());
+        for (time, snapshot) in snapshots {
+            let Some(snapshot) = snapshot else { continue };
+            self.shared = Shared {
+                directory: snapshot.inode(present.directory),
+                files: present.files.iter().map(|&file| snapshot.inode(file)).collect(),
+            };
+            for object in Object::all()
+                .into_iter()
+                .filter(|object| !matches!(object, Object::Cell { .. }))
+            {
+                let value = self.read(Action::Read, object).await.unwrap();
+                let (mount, process) = self.place;
+                self.history.lock().snapshot_reads.push(Recorded {
+                    mount,
+                    process,
+                    action: Action::Read,
+                    object,
+                    value,
+                    began: time.start,
+                    ended: time.end,
+                    error: None,
+                });
+            }
+        }
+        self.shared = present;
+    }
+
     async fn call(&mut self, action: Action, object: Object) {
         let (mount, process) = self.place;
         let (at, written) = {

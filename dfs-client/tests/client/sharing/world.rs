@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dfs_client::Client;
-use dfs_common::VolumeLimits;
+use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::lease::LEASE_OVER_MS;
+use dfs_common::wire::meta::{MetaResponse, Update};
+use dfs_common::wire::snapshots::{NewSnapshots, SnapshotAnswer, Unpaused};
+use dfs_common::{InodeId, VolumeLimits};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
@@ -17,6 +20,7 @@ use super::plan::{Fault, FaultKind, Plan};
 use super::process::{Process, Shared};
 use crate::harness::cluster::{Cluster, Servers};
 use crate::harness::dice::Dice;
+use crate::harness::group::ADMIN;
 use crate::harness::tenant::Tenant;
 
 /// Steps grow up to this length while nothing is sent. Machines are at most one step apart, which
@@ -128,6 +132,14 @@ impl World {
                 self.mounts[at].processes.push(task);
             }
         }
+        let snapshots = self.servers.spawn(make_snapshots(
+            plan.snapshots.clone(),
+            Arc::clone(&self.cluster),
+            Arc::clone(&self.history),
+            top,
+        ));
+        self.until("the snapshots", |_| snapshots.is_finished())?;
+        self.servers.outcome(snapshots);
         self.until("the processes", |world| {
             let mut processes = world.mounts.iter().flat_map(|mount| &mount.processes);
             processes.all(JoinHandle::is_finished) && world.planned.is_empty() && world.active().is_empty()
@@ -135,7 +147,10 @@ impl World {
         self.wait(CALM_MS);
         let last = self.mount(100)?;
         let mut process = self.process((last, 0), &shared);
-        self.complete(last, async move { process.read_all().await })?;
+        self.complete(last, async move {
+            process.read_snapshots().await;
+            process.read_all().await;
+        })?;
         let before = self.traffic.messages;
         self.wait(CALM_MS);
         self.traffic.idle_per_mount_and_s = (self.traffic.messages - before) * 1_000 / CALM_MS / (last as u64 + 1);
@@ -331,4 +346,37 @@ impl World {
 
 fn label(mount: usize) -> String {
     format!("mount-{mount}")
+}
+
+async fn make_snapshots(pauses: Vec<u64>, cluster: Arc<Cluster>, history: Arc<Mutex<History>>, top: InodeId) {
+    for (number, pause_ms) in pauses.into_iter().enumerate() {
+        tokio::time::sleep(std::time::Duration::from_millis(pause_ms)).await;
+        let new = NewSnapshots {
+            volumes: cluster.state.volume_of(top).unwrap().into_iter().collect(),
+            name: number.to_string().parse().unwrap(),
+            made_by: MadeBy::Administrator,
+            held_until: None,
+        };
+        let began = history.lock().tick();
+        let answer = cluster
+            .meta(ADMIN, Update::CreateSnapshots(new, Unpaused::Fail).once())
+            .await;
+        cluster.log(|| {
+            format!(
+                "snapshot {number}: {}",
+                matches!(answer, Ok(MetaResponse::Snapshots(_)))
+            )
+        });
+        let made = match answer {
+            Ok(MetaResponse::Snapshots(SnapshotAnswer::List(mut made))) => made.pop(),
+            _ => None,
+        };
+        let mut history = history.lock();
+        assert!(
+            made.is_some() || !history.faults.is_empty(),
+            "a snapshot has failed without a fault"
+        );
+        let time = began..history.tick();
+        history.snapshots.push((time, made));
+    }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::lease::{LeasedRequest, RecallQuestion, Recalls};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::{ErrorCode, NodeName, Reason, Result, Role};
 
@@ -34,6 +34,7 @@ pub(crate) fn check(shared: &Shared, peer: NodeName, request: &MetaRequest) -> R
         ),
         MetaRequest::WriteLease(request) => !request.wanted.is_empty(),
         MetaRequest::Changes(_) | MetaRequest::Hold(_) => true,
+        MetaRequest::Update(once) => matches!(once.what, Update::EmptyTrash(_) | Update::ResolveConflict { .. }),
         _ => false,
     };
     if changes && is_read_only(shared, peer) {

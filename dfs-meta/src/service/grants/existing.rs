@@ -49,8 +49,11 @@ impl Shared {
         }
         self.note_volumes(hold.session, &held);
         self.leases(|table, _| table.note_writer(hold))?;
+        // An empty directory among them may be that of another volume.
+        for volume in held.iter().map(|it| it.volume).collect::<BTreeSet<_>>() {
+            self.admit_writer(hold.session, volume).await?;
+        }
         let attributes = held.remove(0);
-        self.admit_writer(hold.session, attributes.volume).await?;
         // From now on only this session changes the names.
         let is_complete = attributes.length_bytes <= HELD_TOGETHER as u64 * DIRECTORY_ENTRY_BYTES;
         let names = if is_complete {

@@ -44,7 +44,9 @@ impl Fence {
             return;
         }
         self.revision = Revision(self.revision.0 + 1);
-        if self.marks.is_empty() || ends_somebody(&self.newest, &list) {
+        // A head that has not heard of a snapshot would keep nothing of a purged file.
+        let has_other_snapshots = self.newest.snapshots.revision != list.snapshots.revision;
+        if self.marks.is_empty() || has_other_snapshots || ends_somebody(&self.newest, &list) {
             self.ended = self.revision;
         }
         if self.marks.len() >= LISTS_MAX {

@@ -304,26 +304,21 @@ mod tests {
     fn purged_files_are_removed_once_more_when_their_capabilities_have_ended() {
         let start = Instant::now();
         let mut purged = Purged::default();
-        purged.note(
-            start,
-            &[(DataId::numbered(7), Layout::new(dfs_common::layout::FIRST_TABLE, 0))],
-        );
-        purged.note(
-            start + EVERY,
-            &[(DataId::numbered(8), Layout::new(dfs_common::layout::FIRST_TABLE, 0))],
-        );
+        let file = |number| {
+            (
+                DataId::numbered(number),
+                Layout::new(dfs_common::layout::FIRST_TABLE, 0),
+                dfs_common::VolumeId::DEFAULT,
+            )
+        };
+        purged.note(start, &[file(7)]);
+        purged.note(start + EVERY, &[file(8)]);
         assert_eq!(purged.due(start + EVERY), None);
-        assert_eq!(
-            purged.due(start + AGAIN_AFTER),
-            Some(&[(DataId::numbered(7), Layout::new(dfs_common::layout::FIRST_TABLE, 0))][..])
-        );
+        assert_eq!(purged.due(start + AGAIN_AFTER), Some(&[file(7)][..]));
         purged.0.pop_front();
         assert_eq!(purged.due(start + AGAIN_AFTER), None);
         for _ in 0..2 * AGAIN_MAX {
-            purged.note(
-                start,
-                &[(DataId::numbered(9), Layout::new(dfs_common::layout::FIRST_TABLE, 0))],
-            );
+            purged.note(start, &[file(9)]);
         }
         assert_eq!(purged.0.len(), AGAIN_MAX);
     }

@@ -1,9 +1,11 @@
 //! Every update takes effect once, whether its copies come together or late.
 
 use dfs_common::conflict::{ConflictId, Resolution};
+use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::keys::KeyEvent;
 use dfs_common::wire::meta::{AllowanceRequest, NodeAction, Update};
+use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange, Unpaused};
 use dfs_common::{
     CertificateIssue, HealthCode, Level, MetaPlace, Owner, Permissions, PrincipalChange, PrincipalKind, TokenRequest,
     User, VolumeChange, VolumeId, VolumeLimits,
@@ -131,6 +133,23 @@ impl Sent<'_> {
         }
     }
 
+    async fn snapshots(&mut self) {
+        let new = NewSnapshots {
+            volumes: vec![VolumeId::DEFAULT],
+            name: "once".parse().unwrap(),
+            made_by: MadeBy::Administrator,
+            held_until: None,
+        };
+        self.send(ADMIN, Update::CreateSnapshots(new, Unpaused::Ignore)).await;
+        let made = self.world.shared.state.snapshots();
+        assert_eq!(made.len(), 1);
+        for year in [1, 2] {
+            let until = dfs_common::Timestamp::from_nanos(year * 1_000_000_000_000_000_000 + 1);
+            self.done(Update::ChangeSnapshots(SnapshotChange::Hold(made[0].id, until)))
+                .await;
+        }
+    }
+
     async fn users(&mut self, inode: InodeId) {
         let user = User {
             name: "alice".parse().unwrap(),
@@ -209,6 +228,7 @@ async fn copies_of_every_update_change_nothing_more() {
         let inode = attributes.inode;
         Box::pin(sent.settings(inode)).await;
         Box::pin(sent.users(inode)).await;
+        Box::pin(sent.snapshots()).await;
         let (volume, owner) = (VolumeId(1), Owner { uid: 0, gid: 0 });
         sent.send(
             CLIENT,
@@ -246,7 +266,7 @@ async fn copies_of_every_update_change_nothing_more() {
         sent.done(Update::Revoke(CLIENT)).await;
         // As if the host had joined again.
         sent.send(CLIENT, open()).await;
-        assert_eq!(sent.kinds, (0..19).collect());
+        assert_eq!(sent.kinds, (0..21).collect());
 
         sent.repeat_all().await;
     };

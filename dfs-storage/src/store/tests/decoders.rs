@@ -280,3 +280,27 @@ fn the_chunks_of_a_segment_are_listed_piece_by_piece() {
     bytes[starts[110] + 20] ^= 1;
     assert_eq!(list(&bytes, Lsn(77)).0, None, "a header is damaged");
 }
+
+#[test]
+fn a_generation_takes_the_place_of_the_lengths() {
+    let generation = dfs_common::Generation {
+        after: dfs_common::SnapshotId(0x0a0b),
+        volume: dfs_common::VolumeId(0x0c0d),
+    };
+    let meta = [1, 2, 3, 4];
+    let written = RecordHeader {
+        generation,
+        ..header(Kind::Write, &meta, 128)
+    };
+    let bytes = encoded(&written, &meta);
+    assert_eq!(
+        RecordHeader::decode(&bytes, PLACE.0, PLACE.1),
+        Some((written, &meta[..]))
+    );
+    assert!(
+        bytes
+            .windows(8)
+            .any(|word| word == [0x0b, 0x0a, 0, 0, 0x0d, 0x0c, 0, 0])
+    );
+    assert_eq!(bytes.len(), record(Kind::Write, &meta, 128).len());
+}

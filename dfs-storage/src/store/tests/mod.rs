@@ -256,7 +256,7 @@ fn step(store: &ChunkStore, model: &mut Model, op: &Op, n: u64) -> Result<(), St
                     let length = if block + 1 == at { 77 } else { BLOCK_SIZE_BYTES as u32 };
                     entry.blocks.insert(block, (run.version, length));
                 }
-                store.install_part(chunk(*which), &[run], &payload(chunk(*which), &run))?;
+                store.install_part(chunk(*which), None, &[run], &payload(chunk(*which), &run))?;
             }
             entry.removed = entry.blocks.is_empty();
             entry.memory = ChunkMemory {
@@ -274,7 +274,7 @@ fn step(store: &ChunkStore, model: &mut Model, op: &Op, n: u64) -> Result<(), St
         Op::AbandonInstall { chunk: which } => {
             store.install_begin(chain(*which), chunk(*which))?;
             let run = run(0, 2, 5, version(1));
-            store.install_part(chunk(*which), &[run], &payload(chunk(*which), &run))
+            store.install_part(chunk(*which), None, &[run], &payload(chunk(*which), &run))
         }
         Op::Drop { chunk: which } => {
             store.drop_chunk(chain(*which), chunk(*which))?;
@@ -355,8 +355,18 @@ fn check_file_ends(store: &ChunkStore, contents: &Model) {
         blocks.sort_unstable();
         for from in [0, 3] {
             let place = (id.index, BlockIndex(from));
-            let found = store.file_runs(chain_id, id.data, place, RunsWanted::First);
-            let counted = store.file_runs(chain_id, id.data, place, RunsWanted::Count);
+            let runs = |wanted| {
+                let query = dfs_replica::RunsQuery {
+                    data: id.data,
+                    from: place,
+                    wanted,
+                    snapshot: None,
+                };
+                store
+                    .file_runs(chain_id, query, &dfs_common::snapshot::LiveSnapshots::default())
+                    .unwrap()
+            };
+            let (found, counted) = (runs(RunsWanted::First), runs(RunsWanted::Count));
             let each = found
                 .runs
                 .iter()

@@ -38,7 +38,11 @@ impl World {
                         Ok(summary) => all.push((
                             chunk,
                             Some((summary.version, summary.blocks, summary.digest)),
-                            store.memory(chunk),
+                            // Members drop the pins of removed snapshots at different times. I14 checks the others.
+                            ChunkMemory {
+                                pins: Vec::new(),
+                                ..store.memory(chunk)
+                            },
                         )),
                         Err(_) if spoiled => all.push((chunk, None, ChunkMemory::default())),
                         Err(error) => wrong.push(format!("{chunk} on storage-{member}: {error}")),

@@ -3,6 +3,7 @@
 
 mod i13_cuts;
 mod i13_once;
+mod i14_snapshots;
 mod i1_durability;
 mod i2_linearizable;
 mod i3_no_foreign_bytes;
@@ -17,6 +18,7 @@ impl World {
     /// Runs the checks that are only possible at the end.
     pub(crate) fn judge(&mut self) {
         self.judge_once();
+        self.judge_snapshots();
         self.judge_replicas();
         self.judge_names();
         self.judge_group();

@@ -122,6 +122,15 @@ survives KEY_WRAPPER_FAILED; echo 123456 > pin; cleared KEY_WRAPPER_FAILED; clea
 raised NO_CUSTODIANS; dfs keys custodians init --to shares; cleared NO_CUSTODIANS
 "#;
 
+const PROTECTION: &str = r"
+echo 'a long passphrase' > pass; export DFS_PASSPHRASE_FILE=$L/pass; dfs backup init repository; mkdir $M/copy
+dfs backup create $M --to repository --max-age 1s; survives BACKUP_OLD; dfs backup stop $M --to repository; cleared BACKUP_OLD
+rmdir $M/copy; dfs backup restore repository $M --follow --max-age 1s & survives STANDBY_BEHIND; dfs backup promote
+cleared STANDBY_BEHIND
+for n in $(seq 512); do dfs snapshot create $M --name $n > /dev/null; done; dfs snapshot schedule $M --keep hourly=2
+sleep 180; survives SNAPSHOT_LATE; dfs snapshot remove $M --name 1; cleared SNAPSHOT_LATE
+";
+
 /// The codes that a script must see raised, or cleared.
 fn named(text: &str, verbs: &[&str]) -> BTreeSet<HealthCode> {
     let words: Vec<_> = text.split([' ', ';', '\n']).collect();
@@ -135,7 +144,7 @@ fn every_code_has_a_case() {
         include_str!("../../../suites/machines/domains.sh"),
         include_str!("../../../suites/machines/far.sh"),
     );
-    let text = [SERVERS, DISKS, ROOM, MACHINES, KEYS, domains, far].concat();
+    let text = [SERVERS, DISKS, ROOM, MACHINES, KEYS, PROTECTION, domains, far].concat();
     let mut all: BTreeSet<_> = HealthCode::ALL.iter().copied().collect();
     // These have tests of their own below.
     all.retain(|code| ![HealthCode::NodeUnheard, HealthCode::RemovedFilesOpen].contains(code));
@@ -175,6 +184,12 @@ fn of_machines() {
 #[ignore = "long: cargo xtask long health"]
 fn of_keys() {
     play(KEYS);
+}
+
+#[test]
+#[ignore = "long: cargo xtask long health"]
+fn of_snapshots_and_backups() {
+    super::long_script(&DevCluster::up(), &format!("{HELPERS}{PROTECTION}"));
 }
 
 #[test]

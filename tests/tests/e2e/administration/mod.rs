@@ -1,9 +1,13 @@
 //! What administrators type does what it says, on what it names. The tests are shell scripts.
 
+mod backups;
+mod backups_at_length;
 mod codes;
 mod feed;
 mod key_servers;
 mod paths;
+mod snapshots;
+mod snapshots_at_length;
 mod text;
 
 use std::process::Command;
@@ -43,6 +47,16 @@ port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)
 /// Runs a script in the cluster's scratch directory `$L`. `$M` is its mount, and `$D` its data.
 #[track_caller]
 pub(crate) fn script(cluster: &DevCluster, text: &str) {
+    let _ = run(&mut bash(cluster, text)).expect_ok("the script");
+}
+
+/// The same without a time limit. It prints as it goes.
+#[track_caller]
+fn long_script(cluster: &DevCluster, text: &str) {
+    assert!(bash(cluster, text).status().unwrap().success());
+}
+
+fn bash(cluster: &DevCluster, text: &str) -> Command {
     let local = cluster.local();
     let mut bash = Command::new("bash");
     bash.args(["-c", &format!("{PRELUDE}{text}")]).current_dir(&local);
@@ -50,5 +64,5 @@ pub(crate) fn script(cluster: &DevCluster, text: &str) {
         .env("HOME", &local)
         .env("DFS_CLUSTER", cluster.config());
     bash.env("L", &local).env("M", &cluster.mount).env("D", &cluster.data);
-    let _ = run(&mut bash).expect_ok("the script");
+    bash
 }

@@ -39,7 +39,7 @@ enum Refusal {
     Backups,
     #[error("this cluster is no standby")]
     NoStandby,
-    #[error("the standby is in the middle of a restore; let dfs backup restore --follow finish it, or add --force")]
+    #[error("the standby has not restored a whole backup; let dfs backup restore --follow finish one, or add --force")]
     Restoring,
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use dfs_common::{InodeId, Snapshot, SnapshotId};
 
 use super::saved::{SAVED_KINDS, Saved};
-use crate::rows::InodeRow;
+use crate::rows::{Body, InodeRow};
 use crate::state::machine::State;
 use crate::state::rows::PAGE_ROWS;
 use crate::store::{self, Row, Rows, Store, StoreError, keys};
@@ -79,6 +79,12 @@ impl<S: Store> Rows for AsOf<'_, S> {
             Some((key, value)) => store::decode(key, value)?,
             None => self.state.store.get(key)?,
         };
+        let is_root = saved.is_some() && keys::inode_of(key) == Some(snapshot.root);
+        let moved = if is_root {
+            InodeRow::get(&self.state.store, snapshot.root)?
+        } else {
+            None
+        };
         drop(cache);
         let (Some(inode), Some(value)) = (keys::inode_of(key), &value) else {
             return Ok(value);
@@ -89,6 +95,17 @@ impl<S: Store> Rows for AsOf<'_, S> {
             (row.hold, row.growing) = (None, false);
         }
         // Directories above the volume are those of the present.
+        if let (
+            Body::Directory { parent, place, .. },
+            Some(Body::Directory {
+                parent: above,
+                place: slot,
+                ..
+            }),
+        ) = (&mut row.body, moved.map(|row| row.body))
+        {
+            (*parent, *place) = (above, slot);
+        }
         let is_later = row.volume == snapshot.volume && inode >= snapshot.next_inode && inode != InodeId::ROOT;
         (!is_later).then(|| row.encode()).transpose()
     }

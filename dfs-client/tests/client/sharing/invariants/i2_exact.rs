@@ -14,7 +14,13 @@ pub fn judge(history: &History) -> Result<(), String> {
             .map(|change| (change, history.is_certain(change)))
             .collect();
         let is_read = |call: &&Recorded| call.object == object && matches!(call.action, Action::Read | Action::List);
-        for read in history.calls.iter().filter(is_read).filter(|read| read.has_succeeded()) {
+        for read in history
+            .calls
+            .iter()
+            .chain(&history.snapshot_reads)
+            .filter(is_read)
+            .filter(|read| read.has_succeeded())
+        {
             let before = changes
                 .iter()
                 .filter(|(change, certain)| *certain && change.ended < read.began);

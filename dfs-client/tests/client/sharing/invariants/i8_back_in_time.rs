@@ -23,7 +23,13 @@ pub fn judge(history: &History) -> Result<(), String> {
             continue;
         }
         let faults = history.faults.iter().filter(|fault| fault.at_ms <= call.ended.ms);
-        let bound_ms = CONTENDED_MS + faults.map(|fault| delay_ms(fault.kind)).sum::<u64>();
+        // A snapshot pauses changes, and may wait for a faulty mount meanwhile.
+        let pauses = history
+            .snapshots
+            .iter()
+            .filter(|(time, _)| time.start < call.ended && call.began < time.end);
+        let paused_ms: u64 = pauses.map(|(time, _)| time.end.ms - time.start.ms).sum();
+        let bound_ms = CONTENDED_MS + paused_ms + faults.map(|fault| delay_ms(fault.kind)).sum::<u64>();
         // An fsync reports what its mount has lost earlier.
         let may_be_lost = |change: &Recorded| change.mount == call.mount && history.is_disturbed(change);
         let may_fail =

@@ -1,0 +1,116 @@
+//! Backups in a real S3 server, and beside restic. Both programs come from conda-forge.
+
+use dfs_tests::DevCluster;
+
+use super::backups::REPOSITORY;
+use super::long_script;
+use super::snapshots::TREES;
+
+const PROGRAMS: &str = r"
+command -v weed restic || { micromamba create -qy -p $L/programs -c conda-forge seaweedfs restic; PATH+=:$L/programs/bin; }
+";
+
+const DISASTER: &str = r#"
+export AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret; s3=$(port); master=$(port); filer=$(port); mkdir weed
+echo '{"identities": [{"name": "dfs", "credentials": [{"accessKey": "key", "secretKey": "secret"}], "actions": ["Admin"]}]}' > s3.json
+ports="-master.port=$master -master.port.grpc=$(port) -volume.port=$(port) -volume.port.grpc=$(port)"
+ports+=" -filer.port=$filer -filer.port.grpc=$(port) -s3.port=$s3 -s3.port.grpc=$(port)"
+store() { weed server -dir=weed -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.volumeSizeLimitMB=200 -s3 -s3.config=s3.json $ports >> weed.log 2>&1 & weed=$!; }
+store; R=http://127.0.0.1:$s3/backups/site
+soon curl -fsX PUT --aws-sigv4 aws:amz:us-east-1:s3 --user key:secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' http://127.0.0.1:$s3/backups
+AWS_SECRET_ACCESS_KEY=wrong fails 403 dfs backup init $R; dfs backup init $R
+
+mkdir lost; dfs dev up lost --data lost.data; export DFS_CLUSTER=$L/lost.data/cluster.toml
+trap 'dfs dev down --force --data $L/lost.data > /dev/null 2>&1 || true; finish' EXIT
+dfs user add alice --to alice --uid 1500 --role engineer; dfs user add bob --to bob --uid 1501
+dfs volume create lost/v --owner alice --bytes 5G; fill lost/v; dfs acl set lost/v/d role:engineer=read,write
+head -c 400M /dev/urandom > lost/v/huge
+dfs backup create lost --to $R & first=$!; sleep 2; fails 'in use' dfs backup prune $R; kill -9 $first
+dfs backup create lost --to $R & second=$!; kill -STOP $weed; sleep 5; kill -CONT $weed; wait $second
+alter lost/v; dfs backup create lost --to $R; dfs backup prune $R --keep last=1; cp -a lost expected
+rights() { for name in alice bob; do for path in v v/d/text v/large; do dfs acl explain $1/$path --as $name | head -1; done; done; }
+rights lost | sed 's|lost/||' > rights
+dfs dev down --data lost.data; rm -r lost.data alice bob
+
+export DFS_CLUSTER=$D/cluster.toml; dfs backup restore $R $M; same expected $M; rights $M | sed "s|$M/||" | diff rights -
+for name in alice bob; do dfs user credentials $name --to $name; mkdir $name.mnt; dfs mount --cluster $name/cluster.toml $name.mnt; done
+cmp expected/v/d/text alice.mnt/v/d/text; fails denied cat bob.mnt/v/d/text
+dfs backup check $R; dfs backup drill $R
+"#;
+
+#[test]
+#[ignore = "long: cargo xtask long backups"]
+fn a_lost_cluster_comes_back_from_s3() {
+    long_script(
+        &DevCluster::up_on_disk(),
+        &format!("{PROGRAMS}{TREES}{REPOSITORY}{DISASTER}"),
+    );
+}
+
+/// `files DIRECTORY COUNT BYTES STEP` writes every STEPth file. Half of each compresses.
+const MEASURES: &str = r#"
+files() { python3 - "$@" <<'END'
+import os, random, sys
+top, count, mean, step = sys.argv[1], *map(int, sys.argv[2:])
+for n in range(0, count, step):
+    os.makedirs(f"{top}/{n // 10000}/{n // 200}", exist_ok=True)
+    size = random.randrange(mean) + 1
+    with open(f"{top}/{n // 10000}/{n // 200}/{n}", "wb") as file:
+        file.write(os.urandom(size) + (b"some text %d " % n * size)[:size])
+END
+}
+timed() { python3 - "$@" <<'END'
+import os, subprocess, sys, time
+began, process = time.monotonic(), subprocess.Popen(sys.argv[2:], stdout=subprocess.DEVNULL)
+_, status, usage = os.wait4(process.pid, 0)
+print(f"{sys.argv[1]}: {time.monotonic() - began:.1f} s, {usage.ru_maxrss // 1024} MiB")
+sys.exit(status != 0)
+END
+}
+V=$M/v; dfs volume create $V; dfs backup init $R
+"#;
+
+const BESIDE_RESTIC: &str = r#"
+export RESTIC_REPOSITORY=$L/restic RESTIC_PASSWORD=x RESTIC_CACHE_DIR=$L/cache; restic init -q
+cold() { dfs umount $M; dfs mount $M; }
+files $V 100000 21475 1
+for round in first second; do
+    cold; timed "dfs, $round backup" dfs backup create $V --to $R; cold; timed "restic, $round backup" restic backup -q $V
+    du -sm $R restic; [ $round = second ] || files $V 100000 21475 100
+done
+timed 'dfs, restore to a local directory' dfs backup restore $R by-dfs
+timed 'restic, restore to a local directory' restic restore -q latest --target by-restic; diff -r by-dfs by-restic$V; rm -r by-*
+timed 'dfs, restore into a cluster' dfs backup restore $R $OTHER/first; rm -r $OTHER/first
+timed 'restic, restore into a cluster' restic restore -q latest --target $OTHER/first; rm -r $OTHER/first
+
+dfs backup restore $R $OTHER/v --follow > followed & PATIENCE=600 soon grep -q entries followed
+dfs backup create $V --to $R --every 15s > /dev/null &
+for n in 1 2 3 4; do
+    files $V 100000 21475 100; echo $n > $V/mark; SECONDS=0; PATIENCE=300 soon grep -qx $n $OTHER/v/mark
+    echo "the standby has a change of 1 % after $SECONDS s"
+done
+"#;
+
+#[test]
+#[ignore = "long: cargo xtask long backups"]
+fn measure_beside_restic() {
+    let (primary, standby) = (DevCluster::up_on_disk(), DevCluster::up_on_disk());
+    let other = format!("OTHER={}", standby.mount.display());
+    let text = BESIDE_RESTIC.replace(
+        "restore $R $OTHER",
+        &format!("restore --cluster {} $R $OTHER", standby.config().display()),
+    );
+    long_script(&primary, &format!("{other}{PROGRAMS}{REPOSITORY}{MEASURES}{text}"));
+}
+
+const MILLION: &str = r"
+files $V 1000000 100 1; timed 'first backup of a million files' dfs backup create $V --to $R
+files $V 1000000 100 100; timed 'second backup' dfs backup create $V --to $R
+timed check dfs backup check $R; timed restore dfs backup restore $R restored
+";
+
+#[test]
+#[ignore = "long: cargo xtask long backups"]
+fn measure_memory_with_a_million_files() {
+    long_script(&DevCluster::up_on_disk(), &format!("{REPOSITORY}{MEASURES}{MILLION}"));
+}
