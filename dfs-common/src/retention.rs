@@ -1,4 +1,5 @@
-//! Which snapshots or backups to keep: the newest of each of the last so many hours, days and so on.
+//! Which snapshots or backups to keep: the newest of each of the last so many hours, days and so
+//! on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -486,6 +486,17 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         ],
     ),
     entry(
+        HealthCode::FeedBehind,
+        Health::Degraded,
+        "A feed of changes is behind",
+        [
+            "Its `dfs feed run` has stopped, or its receiver is down or slow, for longer than `--max-lag`.",
+            "Its receiver has old data. Once the audit trail drops unread records, their events are lost.",
+            "Start `dfs feed run` again, and read its messages. `dfs audit settings --keep` gives it more time. \
+             If nobody needs it: `dfs feed remove NAME`.",
+        ],
+    ),
+    entry(
         HealthCode::SnapshotLate,
         Health::Degraded,
         "A scheduled snapshot is missing",
@@ -513,17 +524,6 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "`dfs backup restore --follow` has stopped, is still at its first restore, or finds no new backups.",
             "A promotion would lose more than `--max-age` allows.",
             "Read its messages, and check the backups of the primary cluster: `dfs backup list URL`.",
-        ],
-    ),
-    entry(
-        HealthCode::FeedBehind,
-        Health::Degraded,
-        "A feed of changes is behind",
-        [
-            "Its `dfs feed run` has stopped, or its receiver is down or slow, for longer than `--max-lag`.",
-            "Its receiver has old data. Once the audit trail drops unread records, their events are lost.",
-            "Start `dfs feed run` again, and read its messages. `dfs audit settings --keep` gives it more time. \
-             If nobody needs it: `dfs feed remove NAME`.",
         ],
     ),
 ];

@@ -203,8 +203,8 @@ pub enum CommandKind {
     /// give the same rows whichever program applies them.
     BeginEvents,
     ChangeFeed(FeedChange),
-    /// Rows are saved for these snapshots from now on. Nobody sees them before they are confirmed, and
-    /// earlier ones that are not confirmed are given up.
+    /// Rows are saved for these snapshots from now on. Nobody sees them before they are confirmed,
+    /// and earlier ones that are not confirmed are given up.
     BeginSnapshots(NewSnapshots),
     /// Every storage node keeps the data of these snapshots.
     ConfirmSnapshots(Vec<SnapshotId>),

@@ -263,7 +263,7 @@ impl<S: Store> Bench<S> {
         entries
     }
 
-    fn list_with_attributes(&self, inode: InodeId, limit: u32) -> Vec<DirectoryEntry> {
+    pub fn list_with_attributes(&self, inode: InodeId, limit: u32) -> Vec<DirectoryEntry> {
         let mut all: Vec<DirectoryEntry> = Vec::new();
         loop {
             let cookie = all.last().map_or(0, |entry| entry.cookie);

@@ -36,7 +36,8 @@ pub(super) async fn of_volumes(
     Ok(all)
 }
 
-/// Stores the segments that the last backup lacks, and drops the parts that the cluster has dropped.
+/// Stores the segments that the last backup lacks, and drops the parts that the cluster has
+/// dropped.
 pub(super) async fn store_audit(cluster: &Cluster, packer: &Packer, before: &[AuditPart]) -> Result<Vec<AuditPart>> {
     let (oldest, _) = cluster.admin.audit_segments(Some(0)).await?;
     let (open, _) = cluster.admin.audit_segments(None).await?;

@@ -69,7 +69,8 @@ struct OpenFile {
     found: Found,
 }
 
-/// `like` is the directory of the tree that the target stands for, if only some entries are restored.
+/// `like` is the directory of the tree that the target stands for, if only some entries are
+/// restored.
 pub async fn cluster_directory(
     cluster: Arc<Cluster>,
     top: InodeId,

@@ -46,7 +46,7 @@ pub(crate) struct BackupCreateArgs {
     /// Keep running, and begin a backup this often
     #[arg(long, value_name = "TIME", value_parser = seconds_in(1..=YEAR))]
     pub(crate) every: Option<u32>,
-    /// Health warns when the last backup is older [default: twice --every and 10 minutes, or as before]
+    /// Health warns about an older backup [default: twice --every and 10m, or as before]
     #[arg(long, value_name = "TIME", value_parser = seconds_in(1..=YEAR))]
     pub(crate) max_age: Option<u32>,
     /// Prune the repository afterwards, at most once an hour; such as hourly=24,daily=30

@@ -36,7 +36,7 @@ pub(crate) struct NamedArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotVerb {
-    /// Take a snapshot of the volume that PATH is in; it appears under .snapshots at the volume's root
+    /// Take a snapshot of PATH's volume; it appears under .snapshots at the volume's root
     Create {
         /// A path on a mount
         path: PathBuf,

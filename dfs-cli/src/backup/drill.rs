@@ -33,7 +33,8 @@ struct Report {
     problems: Problems,
 }
 
-/// Runs a verb of `dfs dev` on the scratch cluster, which no other command must take for the default.
+/// Runs a verb of `dfs dev` on the scratch cluster, which no other command must take for the
+/// default.
 fn dev(scratch: &Path, arguments: &[&OsStr]) -> Outcome<()> {
     let mut command = Command::new(std::env::current_exe()?);
     command

@@ -1,5 +1,5 @@
-//! `dfs backup restore --follow` and `promote`. The cluster records which backup its files equal, so
-//! the follower keeps no state of its own.
+//! `dfs backup restore --follow` and `promote`. The cluster records which backup its files equal,
+//! so the follower keeps no state of its own.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -149,7 +149,8 @@ impl Follower<'_> {
             .map_err(Failure::plain)
     }
 
-    /// A restore that was interrupted is finished first, because the files equal no backup till then.
+    /// A restore that was interrupted is finished first, because the files equal no backup till
+    /// then.
     async fn catch_up(&mut self, mut standby: Standby) -> Outcome<()> {
         let restored = standby.restored.as_ref().map(|(id, _)| id.clone());
         let unfinished = self.manifest(standby.restoring.as_deref()).await?;

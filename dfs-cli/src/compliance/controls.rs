@@ -128,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    const SECTIONS: [Section; 10] = [
+    const SECTIONS: [Section; 11] = [
         Access,
         Grants,
         Administration,
@@ -139,6 +139,7 @@ mod tests {
         Integrity,
         Findings,
         Trail,
+        Backups,
     ];
 
     #[test]

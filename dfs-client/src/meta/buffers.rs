@@ -35,6 +35,7 @@ pub(crate) trait Buffers: Send + Sync + 'static {
     /// Writes back what is buffered of a file, then returns its write lease. Does not wait.
     fn write_back(self: &Arc<Self>, run: LeaseRun, recall: WriteRecall);
 
-    /// Makes all changes durable, and tells the group every exact length. Returns whether that worked.
+    /// Makes all changes durable, and tells the group every exact length. Returns whether that
+    /// worked.
     fn settle(self: &Arc<Self>, deadline: Instant) -> impl Future<Output = bool> + Send;
 }

@@ -50,7 +50,8 @@ impl Session {
         self.pause.gate.read().await
     }
 
-    /// The atime of a read does not wait: its pages are locked, and another mount may wait for them.
+    /// The atime of a read does not wait: its pages are locked, and another mount may wait for
+    /// them.
     pub(crate) async fn unpaused_for(&self, set: &SetAttributes) -> Option<RwLockReadGuard<'_, ()>> {
         let of_read = SetAttributes {
             atime: Some(SetTime::Now),

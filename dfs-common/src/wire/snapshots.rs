@@ -141,8 +141,8 @@ pub enum SnapshotQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangePage {
     pub inodes: Vec<InodeId>,
-    /// Other inodes may look different too: an access list has changed, or a file whose directories are
-    /// unknown because it has had several names.
+    /// Other inodes may look different too: an access list has changed, or a file whose directories
+    /// are unknown because it has had several names.
     pub needs_scan: bool,
     pub next: Option<ChangeCursor>,
 }

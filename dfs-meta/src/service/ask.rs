@@ -56,8 +56,8 @@ pub(super) enum Ask {
     /// Whether every storage node knows all sessions that had ended at the first call. The first
     /// call passes `None`; its answer contains the revision for the following calls.
     Fenced(Option<Revision>, oneshot::Sender<(Revision, bool)>),
-    /// Like `Fenced`, for the whole list of that time: each node that may serve clients, and whether it
-    /// has confirmed that list.
+    /// Like `Fenced`, for the whole list of that time: each node that may serve clients, and
+    /// whether it has confirmed that list.
     Listed(Option<Revision>, oneshot::Sender<(Revision, Vec<(StorageId, bool)>)>),
     Status(oneshot::Sender<SoftStatus>),
 }

@@ -142,7 +142,8 @@ async fn clients_and_storage_nodes_close_connections_that_they_do_not_use() {
     let answer = waiting
         .call::<_, String>(Lane::Control, &"hang", &[], 12 * SECOND)
         .await;
-    assert!(matches!(answer, Err(NetError::Timeout { .. })), "{answer:?}");
+    // The server has the same deadline, and may report it first.
+    assert_eq!(Error::from(answer.unwrap_err()).code, ErrorCode::Timeout);
     assert!(!idle.is_connected() && !storage.is_connected() && keys.is_connected());
     let answer = idle.call::<_, String>(Lane::Control, &"word", &[], 5 * SECOND).await;
     assert_eq!(answer.unwrap().0, "word from client-7");

@@ -57,8 +57,8 @@ impl Sessions {
         *known != before
     }
 
-    /// Takes a list of snapshots that the leader sends between two heartbeats. `false`: the node has
-    /// not had its first heartbeat answered.
+    /// Takes a list of snapshots that the leader sends between two heartbeats. `false`: the node
+    /// has not had its first heartbeat answered.
     pub(crate) fn learn_snapshots(&self, snapshots: &Arc<LiveSnapshots>) -> bool {
         let mut known = self.0.write();
         let Some(list) = known.as_mut() else { return false };

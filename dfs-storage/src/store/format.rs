@@ -26,7 +26,8 @@ pub(super) const FORMAT_VERSION: u32 = 6;
 /// The version in each of its files. Format 6 only adds flags, and the directory's own version
 /// keeps older programs away from them.
 pub(super) const FILE_VERSION: u32 = 5;
-/// A flag of a record: its last two lengths follow from its blocks, and its generation is in their place.
+/// A flag of a record: its last two lengths follow from its blocks, and its generation is in their
+/// place.
 const HAS_GENERATION: u16 = 8;
 
 /// Offset of a segment's first record. The header has a page of its own, so that rewriting it never

@@ -1,8 +1,8 @@
-//! Goes through the pins of all chunks: frees the blocks of removed snapshots, adds up what the others
-//! hold, and finds what was written between two.
+//! Goes through the pins of all chunks: frees the blocks of removed snapshots, adds up what the
+//! others hold, and finds what was written between two.
 //!
-//! Each member frees blocks by itself. A removed snapshot never returns, so members need not agree on
-//! when its blocks go.
+//! Each member frees blocks by itself. A removed snapshot never returns, so members need not agree
+//! on when its blocks go.
 
 use std::collections::HashMap;
 
@@ -24,7 +24,8 @@ const SEARCHED_CHUNKS: usize = 8_192;
 type Cursor = Option<(ChainId, ChunkId)>;
 
 impl ChunkStore {
-    /// Visits a batch of the chunks that keep blocks, and returns the last. `None`: there are no more.
+    /// Visits a batch of the chunks that keep blocks, and returns the last. `None`: there are no
+    /// more.
     fn visit_pinned(&self, after: Cursor, mut visit: impl FnMut(ChainId, ChunkId, &Entry)) -> Cursor {
         let index = self.log.index.read();
         let (mut last, mut extents) = (None, 0);
@@ -67,7 +68,8 @@ impl ChunkStore {
                     )
                     .map(drop)
             };
-            // These records can be large. The reserve is used only when compaction has nothing more to give.
+            // These records can be large. The reserve is used only when compaction has nothing more
+            // to give.
             match self.with_room(|| append(Urgency::Data)) {
                 Err(StoreError::NoSpace { .. }) => append(Urgency::Essential)?,
                 done => done?,

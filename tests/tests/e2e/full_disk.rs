@@ -39,7 +39,8 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
 
     drop_caches(&cluster.mount);
     assert_eq!(sum("kept"), kept);
-    // A full disk is no fault. But a loop device on a busy machine may be so slow that its node stands aside.
+    // A full disk is no fault. But a loop device on a busy machine may be so slow that its node
+    // stands aside.
     let health = cluster.admin(&["health", "detail"]);
     assert!(health.ok() || health.stdout.contains("DISK_SLOW"), "{}", health.stdout);
     cluster.wait_healthy(Duration::from_mins(1));

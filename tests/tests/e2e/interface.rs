@@ -13,13 +13,19 @@ use dfs_tests::{DevCluster, Finished, run};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 56] = [
+const HEALTHY: [(&str, &str); 66] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
     ("audit search", ""),
     ("audit settings", ""),
     ("audit tail", ""),
+    ("backup create", "mnt/project --to repository"),
+    ("backup check", "repository"),
+    ("backup drill", "repository"),
+    ("backup list", "repository"),
+    ("backup prune", "repository --keep last=1"),
+    ("backup restore", "repository restored --overwrite"),
     ("bench", "mnt --seconds 1"),
     ("cert status", ""),
     ("chain list", ""),
@@ -62,6 +68,10 @@ const HEALTHY: [(&str, &str); 56] = [
     ("session list", ""),
     ("session show", "1"),
     ("shred", "mnt/files/shortened"),
+    ("snapshot create", "mnt/project --hold-until 1s"),
+    ("snapshot diff", "mnt/project first"),
+    ("snapshot list", ""),
+    ("snapshot restore", "mnt/project/plan --name first --no-snapshot"),
     ("token list", ""),
     ("top", "--once"),
     ("trash list", "mnt"),
@@ -142,7 +152,8 @@ fn sh(cluster: &DevCluster, line: &str) -> Finished {
     let mut bash = Command::new("bash");
     bash.args(["-ec", line]).current_dir(cluster.mount.parent().unwrap());
     bash.env("PATH", path_with_dfs(&cluster.local()))
-        .env("XDG_STATE_HOME", cluster.local());
+        .env("XDG_STATE_HOME", cluster.local())
+        .env("DFS_PASSPHRASE_FILE", "passphrase");
     run(bash.env("DFS_CLUSTER", cluster.config()))
 }
 
@@ -172,6 +183,8 @@ fn json_has_the_fields_of_every_release() {
     let locked = File::open(cluster.mount.join("files/text")).unwrap();
     locked.lock().unwrap();
     ok("dfs feed add all --max-lag 1h");
+    ok("echo 'a long passphrase' > passphrase; dfs backup init repository");
+    ok("cd mnt/project; dfs snapshot create . --name first; mv after-rotation renamed");
     HEALTHY.into_iter().for_each(check);
     check_json("token inspect", || ok("dfs token inspect kept/valid.token"));
     check_json("token keys", || ok("dfs token keys"));

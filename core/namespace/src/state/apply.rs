@@ -127,8 +127,8 @@ impl<S: Store> Applier<'_, S> {
             once::remember(&mut self.rows, request, &outcome)?;
         }
         match kind {
-            // These hold for snapshots too: nobody could change the file before its length was found,
-            // and a key that is wrapped again is the same key.
+            // These hold for snapshots too: nobody could change the file before its length was
+            // found, and a key that is wrapped again is the same key.
             CommandKind::FoundLength(_) | CommandKind::Keys(_) => self.rows.keep(),
             _ => self.keep()?,
         }

@@ -34,7 +34,8 @@
 //! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
 //! | `O` id(16) | who has sent this request, and its outcome |
 //! | `N` place(8) | the id of one of the last requests |
-//! | `T` directory(8) | how long its entries stay in the trash, and where it was if it is there too |
+//! | `T` directory(8) | how long its entries stay in the trash, and where it was if it is there too
+//! |
 //! | `Y` volume(8) | the highest version of its KEK that may wrap a key |
 //! | `f` number(8) | an event: a finding was raised or cleared |
 //! | `i` inode(8) | the inode |

@@ -20,7 +20,8 @@ use crate::service::shared::{Shared, not_leader, unexpected};
 
 /// How long mounts may take to pause. They may have much to write back.
 const PATIENCE: Duration = Duration::from_secs(7);
-/// Storage nodes must know of the snapshots this long after the pause began. No mount has gone on by then.
+/// Storage nodes must know of the snapshots this long after the pause began. No mount has gone on
+/// by then.
 const FENCED_WITHIN: Duration = Duration::from_millis(PAUSE_MAX_MS - 2_000);
 /// A node that does not answer in this time must confirm the snapshots with a heartbeat.
 const CALL_DEADLINE: Duration = Duration::from_secs(2);

@@ -91,7 +91,8 @@ impl Fence {
         serving.iter().all(has)
     }
 
-    /// Which of these nodes have a list or a newer one. `None` stands for the newest, which is returned.
+    /// Which of these nodes have a list or a newer one. `None` stands for the newest, which is
+    /// returned.
     pub(in crate::service) fn confirmations(
         &self,
         list: Option<Revision>,

@@ -106,7 +106,8 @@ impl Snapshots {
                 due.push(volume);
             }
         }
-        // One pause serves all volumes. One that has failed goes alone, so as not to fail the others.
+        // One pause serves all volumes. One that has failed goes alone, so as not to fail the
+        // others.
         let (again, first): (Vec<_>, Vec<_>) = due.into_iter().partition(|volume| self.failures.contains_key(volume));
         let again = again
             .into_iter()

@@ -44,7 +44,7 @@ async fn heartbeats_bring_the_list_of_sessions_until_it_is_known() {
         access: None,
         revoked: std::collections::BTreeMap::new(),
         key_servers: [].into(),
-        snapshots: std::sync::Arc::default(),
+        snapshots: world.shared.state.live_snapshots(),
     };
     let both = Some(list(&[first, second]));
     assert_eq!(world.beat(1, 1).await.sessions, both);

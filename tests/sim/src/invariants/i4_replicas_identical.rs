@@ -38,7 +38,8 @@ impl World {
                         Ok(summary) => all.push((
                             chunk,
                             Some((summary.version, summary.blocks, summary.digest)),
-                            // Members drop the pins of removed snapshots at different times. I14 checks the others.
+                            // Members drop the pins of removed snapshots at different times. I14
+                            // checks the others.
                             ChunkMemory {
                                 pins: Vec::new(),
                                 ..store.memory(chunk)

@@ -68,3 +68,16 @@ fn a_standby_follows_with_users_and_limits_and_is_promoted() {
     );
     script(&primary, &format!("{other}{TREES}{REPOSITORY}{STANDBY}"));
 }
+
+/// Each directory there has a repository that a release has made, and the listing of its tree.
+#[test]
+fn the_repositories_of_every_release_are_restored() {
+    let kept = concat!(env!("CARGO_MANIFEST_DIR"), "/releases/repositories");
+    let restore = r#"
+for release in $KEPT/*/; do
+    cp -r $release/repository .; dfs backup check $R; dfs backup restore $R $M/new; dfs user show alice
+    (cd $M/new; find . -printf '%p %y %m %U:%G %n %T@ %l\n' | sort; find . -type f | sort | xargs md5sum) | diff $release/listing -
+    says role:engineer=read dfs acl get $M/new/v/d/text; says '1.0 GiB' dfs volume show $M/new/v; rm -r $R $M/new
+done"#;
+    script(&DevCluster::up(), &format!("KEPT={kept}{REPOSITORY}{restore}"));
+}

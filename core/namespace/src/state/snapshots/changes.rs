@@ -20,7 +20,8 @@ const PAGE_INODES: usize = 8_192;
 /// A longer path does not fit into an answer.
 const STEPS_MAX: usize = 16_384;
 
-/// Adds an inode and the directories above it, up to the volume's. Returns whether those are unknown.
+/// Adds an inode and the directories above it, up to the volume's. Returns whether those are
+/// unknown.
 fn climb<R: Rows>(
     rows: &R,
     root: InodeId,
@@ -89,7 +90,8 @@ impl<S: Store> State<S> {
         answer_or_obstacle(answer).unwrap_or_else(|_| Err(ErrorCode::Overloaded.into()))
     }
 
-    /// It goes from the newest snapshot to the oldest, like the rows of one that is removed meanwhile.
+    /// It goes from the newest snapshot to the oldest, like the rows of one that is removed
+    /// meanwhile.
     fn changes(
         &self,
         (from, to): (SnapshotId, Option<SnapshotId>),

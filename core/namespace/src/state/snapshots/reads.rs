@@ -249,7 +249,8 @@ impl<S: Store> State<S> {
         })
     }
 
-    /// The present root of the volume that an inode of a snapshot belongs to. Any other inode itself.
+    /// The present root of the volume that an inode of a snapshot belongs to. Any other inode
+    /// itself.
     pub(in crate::state) fn root_for(&self, inode: InodeId) -> InodeId {
         let root = inode
             .snapshot()

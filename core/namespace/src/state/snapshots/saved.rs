@@ -62,7 +62,8 @@ impl<S: Store> Applier<'_, S> {
         };
         let row: InodeRow = store::decode(&inode_key, &value)?;
         self.save_for(row.volume, key)?;
-        // The default volume shows the directories of the others, which may have been its own before.
+        // The default volume shows the directories of the others, which may have been its own
+        // before.
         if row.volume != VolumeId::DEFAULT
             && row.is_directory()
             && self.snapshots.of_volume(VolumeId::DEFAULT).next().is_some()

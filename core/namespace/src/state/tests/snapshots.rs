@@ -161,7 +161,7 @@ fn a_directory_of_many_pages_is_listed_as_it_was() {
     }
     let names = |bench: &Bench, top| {
         bench
-            .list(top, 400)
+            .list_with_attributes(top, 400)
             .into_iter()
             .map(|entry| entry.name)
             .collect::<Vec<_>>()
