@@ -175,9 +175,10 @@ impl Backup {
         let skipped_before = self.tally.problems().0;
         let scopes: BTreeMap<VolumeId, Scope> = changes::find(&self.cluster, &snapshots, last).await?;
         let walk = Walk::new(self, packer, scopes).await?;
-        let root = walk.top(self.top.0, last.map(|last| &last.root)).await?;
+        let (root, audit_header) = tokio::join!(walk.top(self.top.0, last.map(|last| &last.root)), audit_header());
+        let root = root?;
         let principals = walk.packer.add_value(&self.cluster.admin.principals().await?).await?;
-        let audit_header = audit_header().await;
+
         let audit = settings::store_audit(&self.cluster, &walk.packer, last.map_or(&[], |last| &last.audit)).await?;
         let added_bytes = walk.packer.finish().await?;
         let manifest = Manifest {

@@ -72,8 +72,7 @@ impl Names {
 impl Cluster {
     /// Ends the session, which would otherwise hold up snapshots for a minute.
     pub async fn close(&self) {
-        let _ = self.client.close().await;
-        self.admin.close().await;
+        let _ = tokio::join!(self.client.close(), self.admin.close());
     }
 
     pub(crate) async fn ask(&self, read: NamespaceRead) -> Result<NamespaceAnswer> {

@@ -21,7 +21,7 @@ use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::namespace::place::{Cluster, Place, Use};
 use crate::server::serve::on_signal;
-use crate::snapshot::{connect_both, patience};
+use crate::snapshot::patience;
 use crate::{audit, moment, output};
 
 /// A schedule tries a failed backup again after this time.
@@ -76,11 +76,17 @@ pub(super) async fn run(arguments: &BackupCreateArgs) -> Outcome {
     }
     let cluster = place.connect(&arguments.show.cluster, Use::Read).await?;
     check_admin(&cluster.loaded, "a backup")?;
-    let repository = super::open_at(&arguments.to, arguments.passphrase_file.as_deref()).await?;
+
     let key = BackupKey {
         url: arguments.to.to_string(),
         path: cluster.path_in_cluster(&place).await?,
     };
+    let (connected, repository) = super::connect_and_open(
+        &cluster,
+        "dfs backup",
+        (&arguments.to, arguments.passphrase_file.as_deref()),
+    )
+    .await?;
     let backup = Backup {
         repository,
         cluster_id: place.cluster()?,
@@ -92,7 +98,7 @@ pub(super) async fn run(arguments: &BackupCreateArgs) -> Outcome {
         },
         patience: patience(arguments.patience),
         tally: Arc::default(),
-        cluster: connect_both(&cluster, "dfs backup").await?,
+        cluster: connected,
     };
     let mut job = Job {
         arguments,

@@ -20,6 +20,7 @@ use dfs_crypto::passphrase::PASSPHRASE_CHARS;
 use crate::args::{BackupVerb, RepositoryArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::members::login::{read_new_passphrase, read_passphrase};
+use crate::namespace::place::Cluster;
 use crate::output;
 use crate::system::runtime;
 
@@ -124,4 +125,19 @@ async fn open_at(url: &Location, passphrase_file: Option<&Path>) -> Outcome<Arc<
 
 async fn open(arguments: &RepositoryArgs) -> Outcome<Arc<Repository>> {
     open_at(&arguments.url, arguments.passphrase_file.as_deref()).await
+}
+
+/// In this order: an endpoint reserves 128 MiB of zeros, which stay unused only if the allocator
+/// cannot give it the memory that the hash of the passphrase has left.
+async fn connect_and_open(
+    cluster: &Cluster,
+    what: &str,
+    (url, passphrase_file): (&Location, Option<&Path>),
+) -> Outcome<(Arc<dfs_backup::Cluster>, Arc<Repository>)> {
+    let connected = crate::snapshot::connect_both(cluster, what).await?;
+    let repository = open_at(url, passphrase_file).await;
+    if repository.is_err() {
+        connected.close().await;
+    }
+    Ok((connected, repository?))
 }

@@ -52,6 +52,20 @@ pub(super) async fn connect(target: &Path, arguments: &ClusterArgs) -> Outcome<(
     Ok((connect_both(&cluster, "dfs backup restore").await?, place.inode()?))
 }
 
+/// Opens the repository, and connects to the cluster of the target, which need not exist yet.
+pub(super) async fn open_with(
+    place: &Place,
+    arguments: &BackupRestoreArgs,
+) -> Outcome<(Arc<Cluster>, Arc<Repository>)> {
+    let cluster = place.connect(&arguments.show.cluster, Use::Change).await?;
+    super::create::check_admin(&cluster.loaded, "a restore into a cluster")?;
+    let repository = (
+        &arguments.repository.url,
+        arguments.repository.passphrase_file.as_deref(),
+    );
+    super::connect_and_open(&cluster, "dfs backup restore", repository).await
+}
+
 /// One restore from a repository.
 pub(super) struct Job<'a> {
     pub(super) repository: &'a Arc<Repository>,
@@ -114,7 +128,17 @@ impl Job<'_> {
 }
 
 pub(super) async fn run(arguments: &BackupRestoreArgs) -> Outcome {
-    let (target, repository) = (&arguments.target, super::open(&arguments.repository).await?);
+    let Ok(place) = Place::of_directory(&arguments.target).or_else(|_| Place::planned(&arguments.target)) else {
+        return restore(arguments, super::open(&arguments.repository).await?, None).await;
+    };
+    let (cluster, repository) = open_with(&place, arguments).await?;
+    let outcome = restore(arguments, repository, Some(Arc::clone(&cluster))).await;
+    cluster.close().await;
+    outcome
+}
+
+async fn restore(arguments: &BackupRestoreArgs, repository: Arc<Repository>, cluster: Option<Arc<Cluster>>) -> Outcome {
+    let target = &arguments.target;
     let mut paths = arguments
         .paths
         .iter()
@@ -158,12 +182,11 @@ pub(super) async fn run(arguments: &BackupRestoreArgs) -> Outcome {
         before: None,
         tally: Arc::default(),
     };
-    if Place::of_directory(target).is_ok() {
-        let cluster = connect(target, &arguments.show.cluster).await?;
+    if let Some(cluster) = cluster {
+        let cluster = (cluster, Place::of_directory(target)?.inode()?);
         let added = job
             .write_to(&cluster, (!arguments.no_users).then_some(Principalship::AddMissing))
             .await;
-        cluster.0.close().await;
         if let added @ 1.. = added? {
             output::complain(&format!(
                 "users, services and hosts added: {added}; each needs new credentials, such as from: dfs user credentials"

@@ -11,7 +11,7 @@ use dfs_common::{ErrorCode, InodeId};
 use tokio::time::{Instant, sleep};
 
 use super::report::Restored;
-use super::restore::{Job, connect, find};
+use super::restore::{Job, find};
 use crate::args::{BackupRestoreArgs, ClusterArgs};
 use crate::failure::{Code, Failure, Outcome};
 use crate::namespace::place::Place;
@@ -34,10 +34,10 @@ struct Follower<'a> {
 
 pub(super) async fn follow(arguments: &BackupRestoreArgs) -> Outcome {
     let place = Place::planned(&arguments.target)?;
-    let repository = super::open(&arguments.repository).await?;
+    let (cluster, repository) = super::restore::open_with(&place, arguments).await?;
     let path = find(&repository, &arguments.choice).await?.map(|newest| newest.path);
     files::make_public_directories(&place.path)?;
-    let target = connect(&place.path, &arguments.show.cluster).await?;
+    let target = (cluster, Place::of_directory(&place.path)?.inode()?);
     let mut follower = Follower {
         arguments,
         repository,

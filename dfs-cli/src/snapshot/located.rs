@@ -120,6 +120,20 @@ impl Located {
         Ok(all)
     }
 
+    /// The prefix with the time, and a number if that is taken.
+    pub(super) async fn free_name(&self, prefix: &str) -> Outcome<SnapshotName> {
+        let (taken, first) = (
+            self.snapshots().await?,
+            SnapshotName::dated(prefix, crate::moment::now())?,
+        );
+        let (mut name, mut number) = (first.clone(), 1);
+        while taken.iter().any(|it| it.name == name) {
+            number += 1;
+            name = format!("{first}-{number}").parse()?;
+        }
+        Ok(name)
+    }
+
     pub(super) async fn snapshot(&self, name: &SnapshotName) -> Outcome<Snapshot> {
         let found = self
             .snapshots()

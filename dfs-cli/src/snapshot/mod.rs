@@ -83,7 +83,10 @@ async fn create(
     show: &ShowArgs,
 ) -> Outcome {
     let at = Located::existing(path, &show.cluster, Use::Read).await?;
-    let name = name.map_or_else(|| SnapshotName::dated("manual", moment::now()), Ok)?;
+    let name = match name {
+        Some(name) => name,
+        None => at.free_name("manual").await?,
+    };
     let new = NewSnapshots {
         volumes: vec![at.volume],
         name,

@@ -7,14 +7,14 @@ use dfs_backup::format::Node;
 use dfs_backup::{Cluster, Existing, Reach, Restore, Source, Tally, cluster_directory, make_snapshots};
 use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::snapshots::NewSnapshots;
-use dfs_common::{Snapshot, SnapshotName, ValidName};
+use dfs_common::{Snapshot, ValidName};
 
 use super::located::{Located, connect_both};
 use crate::args::{NamedArgs, PatienceArgs, ShowArgs};
 use crate::backup::report::{Restored, with_progress};
 use crate::failure::{Failure, Outcome};
 use crate::namespace::place::{Place, Use};
-use crate::{moment, output};
+use crate::output;
 
 struct Origin {
     at: Located,
@@ -67,11 +67,7 @@ impl Origin {
     }
 
     async fn save_present(&self, patience: PatienceArgs) -> Outcome<()> {
-        let taken = self.at.snapshots().await?;
-        let first = SnapshotName::dated("before-restore", moment::now())?;
-        let names = std::iter::once(Ok(first.clone())).chain((2..).map(|number| format!("{first}-{number}").parse()));
-        let mut free = names.filter(|name| !taken.iter().any(|it| Ok(&it.name) == name.as_ref()));
-        let name = free.next().unwrap_or_else(|| Ok(first.clone()))?;
+        let name = self.at.free_name("before-restore").await?;
         let new = NewSnapshots {
             volumes: vec![self.at.volume],
             name: name.clone(),

@@ -47,16 +47,19 @@ fn a_lost_cluster_comes_back_from_s3() {
     );
 }
 
-/// `files DIRECTORY COUNT BYTES STEP` writes every STEPth file. Half of each compresses.
+/// `files DIRECTORY COUNT BYTES STEP` writes every STEPth file. Half of each compresses. Of
+/// tiny files, most stay empty.
 const MEASURES: &str = r#"
 files() { python3 - "$@" <<'END'
-import os, random, sys
+import multiprocessing.pool, os, random, sys
 top, count, mean, step = sys.argv[1], *map(int, sys.argv[2:])
-for n in range(0, count, step):
-    os.makedirs(f"{top}/{n // 10000}/{n // 200}", exist_ok=True)
-    size = random.randrange(mean) + 1
-    with open(f"{top}/{n // 10000}/{n // 200}/{n}", "wb") as file:
-        file.write(os.urandom(size) + (b"some text %d " % n * size)[:size])
+def write(first):
+    os.makedirs(f"{top}/{first // 10000}/{first // 200}", exist_ok=True)
+    for n in range(first, first + 200, step):
+        size = random.randrange(mean) + 1 if mean > 1000 or n % 50 == 0 else 0
+        with open(f"{top}/{n // 10000}/{n // 200}/{n}", "wb") as file:
+            file.write(os.urandom(size) + (b"some text %d " % n * size)[:size])
+multiprocessing.pool.ThreadPool(8).map(write, range(0, count, 200))
 END
 }
 timed() { python3 - "$@" <<'END'
