@@ -43,7 +43,8 @@ fn difference(
             .entries
             .iter()
             .all(|(subject, granted)| list.entries.get(subject).copied().unwrap_or_default() == *granted),
-        (list, restored) => list.is_none() && restored.is_none(),
+        // What had no list may have got that of a directory above.
+        (list, _) => list.is_none(),
     };
     let has_policy = matches!(wanted.body, Body::File { .. } | Body::Directory { .. });
     let checks = [

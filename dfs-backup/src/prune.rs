@@ -70,7 +70,7 @@ pub async fn prune(repository: &Arc<Repository>, pruning: &Pruning) -> Result<Pr
         let ids = repository.backup_ids().await?;
         if let Some(unknown) = pruning.remove.iter().find(|id| !ids.contains(id)) {
             return Err(Error::Usage(format!(
-                "there is no backup {unknown}; see: dfs backup list"
+                "there is no backup {unknown}; give a whole ID of: dfs backup list"
             )));
         }
         // What a damaged backup needs is unknown, so nothing may be removed beside it.

@@ -299,14 +299,40 @@ impl Restore {
             return file.finish(new).await;
         }
         let content = self.source.content(new, None).await?;
-        let file = self.in_place_of(&**directory, name, || directory.create(name)).await?;
-        if let Err(error) = self.write(&*file, new, &content, 0).await {
-            // Half a file must not pass for a whole one.
-            drop(file);
-            directory.remove(name).await?;
-            return Err(error);
+        match directory.create(name).await {
+            Err(error) if error.is_taken() && self.existing == Existing::Keep => Err(Error::Exists),
+            // What is there stays until its replacement is whole.
+            Err(error) if error.is_taken() => {
+                let draft = ValidName::new(format!(
+                    ".dfs-restore-{}",
+                    &blake3::hash(name.as_bytes()).to_hex()[..16]
+                ))?;
+                let file = self
+                    .in_place_of(&**directory, &draft, || directory.create(&draft))
+                    .await?;
+                self.write_new((&**directory, &draft), file, new, &content).await?;
+                self.in_place_of(&**directory, name, || directory.rename(&draft, name))
+                    .await
+            }
+            file => self.write_new((&**directory, name), file?, new, &content).await,
         }
-        file.finish(new).await
+    }
+
+    /// Half a file must not pass for a whole one, nor fill a trash.
+    async fn write_new(
+        &self,
+        (directory, name): (&dyn Directory, &ValidName),
+        file: Box<dyn File>,
+        node: &Node,
+        content: &Content,
+    ) -> Result<()> {
+        let Err(error) = self.write(&*file, node, content, 0).await else {
+            return file.finish(node).await;
+        };
+        let _ = file.empty().await;
+        drop(file);
+        directory.remove(name).await?;
+        Err(error)
     }
 
     /// Blocks of zeros become holes.

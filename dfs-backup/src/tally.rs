@@ -78,6 +78,13 @@ impl Tally {
         self.problems.lock().clone()
     }
 
+    /// For another attempt at the same work.
+    pub fn start_again(&self) {
+        self.entries.store(0, Ordering::Relaxed);
+        self.bytes.store(0, Ordering::Relaxed);
+        *self.problems.lock() = (0, Vec::new());
+    }
+
     pub(crate) fn advance(&self, totals: Totals) {
         self.entries.fetch_add(totals.entries, Ordering::Relaxed);
         self.bytes.fetch_add(totals.bytes, Ordering::Relaxed);

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use dfs_client::{IfExists, OpenMode};
 use dfs_common::access::{ACCESS_ATTRIBUTE, Subject};
 use dfs_common::wire::namespace::{
-    Attributes, Caller, FileKind, ListedName, NAMES_MAX, SetAttributes, SetTime, XattrMode,
+    Attributes, Caller, FileKind, ListedName, NAMES_MAX, RenameMode, SetAttributes, SetTime, XattrMode,
 };
 use dfs_common::wire::snapshots::SnapshotChange;
 use dfs_common::{
-    AccessList, ErrorCode, FileHandleId, InodeId, PolicyChange, PrincipalName, ValidName, VolumeChange, VolumeId,
-    VolumeLimits,
+    AccessList, ErrorCode, FileHandleId, InodeId, Policy, PolicyChange, PrincipalName, TrashTime, ValidName,
+    VolumeChange, VolumeId, VolumeLimits,
 };
 
 use super::{Directory, File, Found};
@@ -29,6 +29,9 @@ pub enum Reach {
     OneVolume,
     /// Volumes are made as the tree has them, with their limits.
     AllVolumes,
+    /// The same, but no limit holds meanwhile, and nothing goes to a trash: a rename is a copy
+    /// here.
+    Standby,
 }
 
 #[derive(Debug)]
@@ -157,6 +160,9 @@ impl Shared {
             }
             // A list above the target must go on protecting what is restored there.
             None if self.list_of(inode).await?.is_none() || parent.0 == inode => None,
+            None if !inherits && inode != self.top && attributes.kind != FileKind::Symlink => {
+                Some(format!("inherit:{}", self.top))
+            }
             _ => Some(format!("inherit:{}", parent.0)),
         };
         if let Some(text) = access {
@@ -172,6 +178,18 @@ impl Shared {
                 trash: Some(policy.trash),
             };
             self.cluster.client.set_policy(ROOT, inode, change).await?;
+        }
+        Ok(())
+    }
+
+    /// Only on a standby, and for a directory that has a trash.
+    async fn set_trash(&self, directory: InodeId, policy: Policy, trash: TrashTime) -> Result<()> {
+        if self.reach == Reach::Standby && !policy.trash.is_off() {
+            let change = PolicyChange {
+                trash: Some(trash),
+                ..PolicyChange::default()
+            };
+            self.cluster.client.set_policy(ROOT, directory, change).await?;
         }
         Ok(())
     }
@@ -270,7 +288,7 @@ impl InCluster {
 
     fn volume_of<'a>(&self, node: &'a Node) -> Option<&'a VolumeSettings> {
         match &node.body {
-            Body::Directory { volume, .. } if self.shared.reach == Reach::AllVolumes => volume.as_deref(),
+            Body::Directory { volume, .. } if self.shared.reach != Reach::OneVolume => volume.as_deref(),
             _ => None,
         }
     }
@@ -345,6 +363,16 @@ impl Directory for InCluster {
         self.shared
             .set_rules(&attributes, node, (self.parent, self.found))
             .await?;
+        self.shared
+            .set_trash(attributes.inode, node.policy, TrashTime::default())
+            .await?;
+        if self.shared.reach == Reach::Standby
+            && self.found == Found::Existing
+            && self.volume_of(node).is_some()
+            && attributes.volume != VolumeId::DEFAULT
+        {
+            self.shared.set_limits(&attributes, &VolumeSettings::default()).await?;
+        }
         Ok(Arc::new(Self {
             attributes,
             guard: Guard::Known(node.guard()),
@@ -353,6 +381,9 @@ impl Directory for InCluster {
     }
 
     async fn finish(&self, node: &Node) -> Result<()> {
+        self.shared
+            .set_trash(self.attributes.inode, node.policy, node.policy.trash)
+            .await?;
         self.shared.set_attributes(&self.attributes, node, None).await?;
         let Some(settings) = self.volume_of(node) else {
             return Ok(());
@@ -387,6 +418,9 @@ impl Directory for InCluster {
             } else if is_emptied {
                 client.rmdir(ROOT, parent, &name).await?;
             } else {
+                self.shared
+                    .set_trash(found.inode, found.policy, TrashTime::default())
+                    .await?;
                 left.push((parent, name, true));
                 left.extend(
                     self.shared
@@ -398,6 +432,14 @@ impl Directory for InCluster {
             }
         }
         Ok(())
+    }
+
+    async fn rename(&self, from: &ValidName, to: &ValidName) -> Result<()> {
+        let (client, parent) = (&self.shared.cluster.client, self.attributes.inode);
+        match client.rename(ROOT, parent, from, parent, to, RenameMode::Replace).await {
+            Err(error) if error.code == ErrorCode::IsDirectory => Err(ErrorCode::Exists.into()),
+            renamed => Ok(renamed?),
+        }
     }
 
     async fn make(&self, name: &ValidName, node: &Node) -> Result<()> {
@@ -460,6 +502,14 @@ impl Directory for InCluster {
 impl File for OpenFile {
     async fn write(&self, offset: u64, bytes: Bytes) -> Result<()> {
         self.shared.cluster.client.write(self.handle, offset, bytes).await?;
+        Ok(())
+    }
+
+    async fn empty(&self) -> Result<()> {
+        let (client, inode) = (&self.shared.cluster.client, self.attributes.inode);
+        client
+            .set_attributes(ROOT, inode, SetAttributes::default(), Some(0), Some(self.handle))
+            .await?;
         Ok(())
     }
 

@@ -89,7 +89,7 @@ fn set_xattrs(node: &Node, set: impl Fn(&[u8], &[u8]) -> Result<(), Errno>) -> R
 /// A change of the owner clears setuid bits and capabilities, so it comes first.
 fn set_attributes(descriptor: &impl std::os::fd::AsFd, node: &Node) -> Result<()> {
     let mode = set_owner(descriptor, node)?;
-    if fs::flistxattr(descriptor, &mut [0_u8; 0][..]).is_ok_and(|length| length > 0) {
+    if fs::flistxattr(descriptor, &mut [0_u8; 1][..]) == Err(Errno::RANGE) {
         for name in ACLS.into_iter().filter(|name| !node.xattrs.contains_key(*name)) {
             let _ = fs::fremovexattr(descriptor, name);
         }
@@ -144,6 +144,13 @@ impl Directory for Local {
             )?),
             Err(Errno::NOENT) => Ok(()),
             removed => Ok(removed?),
+        }
+    }
+
+    async fn rename(&self, from: &ValidName, to: &ValidName) -> Result<()> {
+        match fs::renameat(&self.own, from.as_bytes(), &self.own, to.as_bytes()) {
+            Err(Errno::ISDIR) => Err(Errno::EXIST.into()),
+            renamed => Ok(renamed?),
         }
     }
 
@@ -215,6 +222,10 @@ impl Directory for Local {
 impl File for std::fs::File {
     async fn write(&self, offset: u64, bytes: Bytes) -> Result<()> {
         Ok(self.write_all_at(&bytes, offset)?)
+    }
+
+    async fn empty(&self) -> Result<()> {
+        Ok(self.set_len(0)?)
     }
 
     async fn punch(&self, offset: u64, length: u64) -> Result<()> {

@@ -35,6 +35,8 @@ pub trait Directory: Send + Sync {
     async fn finish(&self, node: &Node) -> Result<()>;
     /// With everything below it. A missing name is no error.
     async fn remove(&self, name: &ValidName) -> Result<()>;
+    /// Replaces what has the new name in one step, unless that is a directory.
+    async fn rename(&self, from: &ValidName, to: &ValidName) -> Result<()>;
     /// A symlink or a special file.
     async fn make(&self, name: &ValidName, node: &Node) -> Result<()>;
     /// Another name for what is at this path from the top of the target.
@@ -50,6 +52,7 @@ pub trait Directory: Send + Sync {
 pub trait File: Send + Sync {
     async fn write(&self, offset: u64, bytes: Bytes) -> Result<()>;
     async fn punch(&self, offset: u64, length: u64) -> Result<()>;
+    async fn empty(&self) -> Result<()>;
     /// Sets the length and the attributes.
     async fn finish(&self, node: &Node) -> Result<()>;
 }

@@ -41,7 +41,7 @@ pub(super) async fn find(repository: &Repository, choice: &ChoiceArgs) -> Outcom
 pub(super) async fn choose(repository: &Repository, choice: &ChoiceArgs) -> Outcome<Manifest> {
     find(repository, choice)
         .await?
-        .ok_or_else(|| Failure::new("there is no such backup; see: dfs backup list"))
+        .ok_or_else(|| Failure::new("there is no such backup; for their IDs and paths: dfs backup list"))
 }
 
 /// Connects to the cluster of a directory on a mount.
@@ -112,6 +112,11 @@ impl Job<'_> {
         (cluster, top): &(Arc<Cluster>, InodeId),
         principals: Option<Principalship>,
     ) -> Outcome<usize> {
+        let reach = if principals == Some(Principalship::Mirror) {
+            Reach::Standby
+        } else {
+            Reach::AllVolumes
+        };
         let mut added = 0;
         if let Some(how) = principals {
             match self.repository.principals(self.manifest).await {
@@ -121,7 +126,7 @@ impl Job<'_> {
                 wanted => added = restore_principals(&cluster.admin, &wanted?, how, &self.tally).await?,
             }
         }
-        self.files(&cluster_directory(Arc::clone(cluster), *top, Reach::AllVolumes, None).await?)
+        self.files(&cluster_directory(Arc::clone(cluster), *top, reach, None).await?)
             .await?;
         Ok(added)
     }

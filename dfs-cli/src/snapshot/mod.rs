@@ -96,7 +96,8 @@ async fn create(
     let made = make_snapshots(&at.cluster.client, new, patience(waiting))
         .await
         .map_err(Failure::plain)?;
-    at.cluster.client.close().await;
+    // The farewells leave at once. QUIC would linger for several times what a snapshot takes.
+    let _ = tokio::time::timeout(Duration::from_millis(5), at.cluster.client.close()).await;
     let made = made
         .first()
         .ok_or_else(|| Failure::new("the cluster has made no snapshot"))?;

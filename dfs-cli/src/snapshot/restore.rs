@@ -25,7 +25,13 @@ struct Origin {
 
 impl Origin {
     async fn open(named: &NamedArgs, show: &ShowArgs) -> Outcome<Self> {
-        let at = Located::at(Place::planned(&named.path)?, &show.cluster, Use::Destroy).await?;
+        // A shell adds a slash to the name of a symlink, whose target is not meant.
+        let at = Located::at(
+            Place::planned(named.path.components().as_path())?,
+            &show.cluster,
+            Use::Destroy,
+        )
+        .await?;
         let snapshot = at.named(named).await?;
         let cluster = connect_both(&at.cluster, "dfs snapshot restore").await?;
         Ok(Self {
@@ -100,7 +106,14 @@ impl Origin {
         let directory =
             async |inode, like| cluster_directory(Arc::clone(&self.cluster), inode, Reach::OneVolume, like).await;
         if let Some((inode, old)) = old.clone().filter(|(_, old)| old.is_directory() && new.is_directory()) {
-            return Ok(restore.whole(&directory(inode, None).await?, new, Some(old)).await?);
+            let target = directory(inode, None).await?;
+            restore.whole(&target, new.clone(), Some(old.clone())).await?;
+            // A file that was renamed may fit into its volume only now that its other name is gone.
+            if self.tally.problems().0 > 0 {
+                self.tally.start_again();
+                self.restore(Existing::Mirror).whole(&target, new, Some(old)).await?;
+            }
+            return Ok(());
         }
         let depth = at.inodes.len().min(at.names.len().saturating_sub(1));
         let (parent, above) = (

@@ -23,7 +23,7 @@ const fn purpose(request: &MetaRequest) -> &'static str {
         }
         MetaRequest::AwaitedLock(_) => "lock files",
         MetaRequest::WriteLease(_) | MetaRequest::Paused(_) => "write to files",
-        MetaRequest::Snapshots(_) => "list and compare snapshots",
+        MetaRequest::Snapshots(_) => "run commands about snapshots",
         MetaRequest::Running { .. } => "run programs",
         MetaRequest::CallBack(_) | MetaRequest::CallbackDone(_) => "share files",
         MetaRequest::Read { .. }

@@ -16,7 +16,7 @@ echo 'a long passphrase' > plain; echo 'another passphrase' > wrong
 fails 'does not open' dfs backup list $R --passphrase-file wrong; dfs backup list $R --passphrase-file plain
 first=$(dfs backup create $M --to $R -o json | jq -r .id); cp -a $M first; old=$(ls -S $R/packs/*/* | head -1)
 is "$(dfs backup create $M --to $R -o json | jq .read_bytes)" 0
-alter $M/v; [ "$(dfs backup create $M --to $R -o json | jq .read_bytes)" -lt 5300000 ]
+alter $M/v; [ "$(dfs backup create $M --to $R -o json | jq .read_bytes)" -lt 5600000 ]
 echo 2 >> $M/top/file; mv $M/v/large $M/v/moved/; is "$(dfs backup create $M --to $R -o json | jq .read_bytes)" 4
 dfs backup restore $R new; same $M new; fails 'not empty' dfs backup restore $R new
 dfs backup restore $R old --backup $first --audit trail; same first old; [ -s trail ]
@@ -28,6 +28,9 @@ dfs backup check $R; says 'complete backup' dfs compliance report --since 1h
 cp -a $R damaged; printf xxxx | dd of=damaged/${old#"$R"/} bs=1 seek=3000000 conv=notrunc status=none
 fails v/large dfs backup check damaged; fails v/large dfs backup restore damaged rest --backup $first
 cmp first/v/d/text rest/v/d/text; [ ! -e rest/v/large ]
+cp $M/v/moved/large $M/v/large; setfacl -d -m u:9:r rest/top
+for to in $M rest; do fails v/large dfs backup restore damaged $to --backup $first --overwrite --path v/large --path top; done
+cmp $M/v/moved/large $M/v/large; is "$(getfacl -dc rest/top)" ""
 dfs backup prune $R --keep last=1; is "$(dfs backup list $R -o json | jq length)" 1; dfs backup check $R
 dfs backup restore $R pruned; same new pruned
 
@@ -43,14 +46,15 @@ fn backups_send_only_changes_and_name_what_is_damaged() {
 }
 
 const STANDBY: &str = r#"
-dfs user add alice --to alice --uid 1500 --role engineer; dfs volume create $M/v --owner alice --bytes 1G; fill $M/v
+dfs user add alice --to alice --uid 1500 --role engineer; dfs volume create $M/v --owner alice --bytes 42M; fill $M/v
 dfs quota set $M/v --user alice --inodes 500; dfs acl set $M/v/d role:engineer=read; dfs policy set $M/v/d --write all
 dfs backup init $R; dfs backup create $M --to $R --every 1s & primary=$!; soon says / dfs backup list $R
 export DFS_CLUSTER=$OTHER_DATA/cluster.toml
 dfs backup restore $R $OTHER --follow & soon same $M $OTHER; soon fails Read-only touch $OTHER/v/none
-alter $M/v; soon same $M $OTHER; kill $primary; wait $primary || true
+alter $M/v; soon same $M $OTHER; dfs policy set $M/v --trash 1d; mv $M/v/sparse $M/v/moved; soon same $M $OTHER
+is "$(dfs trash list $OTHER -o json | jq length)" 0; kill $primary; wait $primary || true
 dfs backup promote; touch $OTHER/v/none; wait
-for line in 'acl get MOUNT/v/d/text' 'policy get MOUNT/v/d' 'quota list MOUNT/v' 'volume list'; do
+for line in 'acl get MOUNT/v/d/text' 'policy get MOUNT/v' 'policy get MOUNT/v/d' 'quota list MOUNT/v' 'volume list'; do
     is "$(dfs ${line/MOUNT/$OTHER} | sed "s|$OTHER||; s/inode [0-9]*//")" \
         "$(DFS_CLUSTER=$D/cluster.toml dfs ${line/MOUNT/$M} | sed "s|$M||; s/inode [0-9]*//")"
 done

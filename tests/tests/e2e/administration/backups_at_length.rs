@@ -20,21 +20,21 @@ store; R=http://127.0.0.1:$s3/backups/site
 soon curl -fsX PUT --aws-sigv4 aws:amz:us-east-1:s3 --user key:secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' http://127.0.0.1:$s3/backups
 AWS_SECRET_ACCESS_KEY=wrong fails 403 dfs backup init $R; dfs backup init $R
 
-mkdir lost; dfs dev up lost --data lost.data; export DFS_CLUSTER=$L/lost.data/cluster.toml
+mkdir lost; dfs dev up lost --data lost.data > /dev/null; export DFS_CLUSTER=$L/lost.data/cluster.toml
 trap 'dfs dev down --force --data $L/lost.data > /dev/null 2>&1 || true; finish' EXIT
 dfs user add alice --to alice --uid 1500 --role engineer; dfs user add bob --to bob --uid 1501
-dfs volume create lost/v --owner alice --bytes 5G; fill lost/v; dfs acl set lost/v/d role:engineer=read,write
+dfs volume create lost/v --owner alice --bytes 5G; fill lost/v; chmod 755 lost/v; dfs acl set lost/v/d role:engineer=read
 head -c 400M /dev/urandom > lost/v/huge
 dfs backup create lost --to $R & first=$!; sleep 2; fails 'in use' dfs backup prune $R; kill -9 $first
 dfs backup create lost --to $R & second=$!; kill -STOP $weed; sleep 5; kill -CONT $weed; wait $second
 alter lost/v; dfs backup create lost --to $R; dfs backup prune $R --keep last=1; cp -a lost expected
 rights() { for name in alice bob; do for path in v v/d/text v/large; do dfs acl explain $1/$path --as $name | head -1; done; done; }
-rights lost | sed 's|lost/||' > rights
+rights $L/lost | sed "s|$L/lost/||g" > rights
 dfs dev down --data lost.data; rm -r lost.data alice bob
 
-export DFS_CLUSTER=$D/cluster.toml; dfs backup restore $R $M; same expected $M; rights $M | sed "s|$M/||" | diff rights -
+export DFS_CLUSTER=$D/cluster.toml; dfs backup restore $R $M; same expected $M; rights $M | sed "s|$M/||g" | diff rights -
 for name in alice bob; do dfs user credentials $name --to $name; mkdir $name.mnt; dfs mount --cluster $name/cluster.toml $name.mnt; done
-cmp expected/v/d/text alice.mnt/v/d/text; fails denied cat bob.mnt/v/d/text
+cmp expected/v/d/text alice.mnt/v/d/text; fails denied md5sum bob.mnt/v/d/text; cmp expected/v/large bob.mnt/v/large
 dfs backup check $R; dfs backup drill $R
 "#;
 
@@ -83,10 +83,8 @@ for round in first second; do
 done
 timed 'dfs, restore to a local directory' dfs backup restore $R by-dfs
 timed 'restic, restore to a local directory' restic restore -q latest --target by-restic; diff -r by-dfs by-restic$V; rm -r by-*
-timed 'dfs, restore into a cluster' dfs backup restore $R $OTHER/first; rm -r $OTHER/first
-timed 'restic, restore into a cluster' restic restore -q latest --target $OTHER/first; rm -r $OTHER/first
-
-dfs backup restore $R $OTHER/v --follow > followed & PATIENCE=600 soon grep -q entries followed
+SECONDS=0; dfs backup restore $R $OTHER/v --follow > followed & PATIENCE=600 soon grep -q entries followed
+echo "dfs, restore into a cluster: $SECONDS s, $(grep VmHWM /proc/$!/status)"
 dfs backup create $V --to $R --every 15s > /dev/null &
 for n in 1 2 3 4; do
     files $V 100000 21475 100; echo $n > $V/mark; SECONDS=0; PATIENCE=300 soon grep -qx $n $OTHER/v/mark

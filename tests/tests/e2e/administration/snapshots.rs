@@ -45,6 +45,10 @@ before=$(held); dfs snapshot remove $V --name second; less() { [ "$(held)" -lt "
 mkdir three; dfs mount three; same first "three/v/.snapshots/the first"
 dfs snapshot restore "$S/d/text" --to $V/copy; cmp first/d/text two/v/copy
 dfs snapshot restore "$S"; same first two/v; cmp first/d/text $V/.snapshots/before-restore-*/copy
+dfs volume create $M/k --bytes 10M; cp first/large $M/k/a; mkdir $M/k/one $M/k/two; ln -s one $M/k/link
+dfs snapshot create $M/k --name k; ln -sfn two $M/k/link; touch $M/k/two/new; mv $M/k/a $M/k/z
+dfs snapshot restore $M/k/link/ --name k; is "$(readlink $M/k/link) $(ls $M/k/two)" 'one new'
+dfs snapshot restore $M/k --name k; cmp first/large $M/k/a
 dfs shred --yes "$S/large"; fails . anew md5sum "v/.snapshots/the first/large"
 "#;
 

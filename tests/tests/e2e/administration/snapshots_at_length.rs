@@ -10,7 +10,7 @@ use super::long_script;
 /// Commits that were counted before a snapshot began must be in its copy.
 const DATABASES: &str = r#"
 command -v pgbench || apt-get install -yq postgresql
-bin=$(ls -d /usr/lib/postgresql/*/bin | tail -1); V=$M/v; dfs volume create $V; install -d -o postgres -m 700 $V/pg run
+bin=$(ls -d /usr/lib/postgresql/*/bin | tail -1); V=$M/v; dfs volume create $V; chmod 755 $V; install -d -o postgres -m 700 $V/pg run
 as() { (cd /; runuser -u postgres -- env PGHOST=$L/run "$@"); }
 postgres() { as $bin/pg_ctl -D $1 -w -s -l $L/run/log -o "-k $L/run -h '' -p $2" start; }
 ask() { as $bin/psql -p $1 -Atc "$2"; }
