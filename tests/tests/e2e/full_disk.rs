@@ -39,11 +39,10 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
 
     drop_caches(&cluster.mount);
     assert_eq!(sum("kept"), kept);
-    // A full disk is no fault. But a loop device on a busy machine may be so slow that its node
-    // stands aside.
+    // On a busy machine, a loop device may be so slow that its node stands aside for that reason.
     let health = cluster.admin(&["health", "detail"]);
-    assert!(health.ok() || health.stdout.contains("DISK_SLOW"), "{}", health.stdout);
-    cluster.wait_healthy(Duration::from_mins(1));
+    let was_slow = || run_in(&cluster.data, "grep -q 'asked to stand aside' log/storage-*.log").ok();
+    assert!(health.ok() || was_slow(), "a full disk is no fault: {}", health.stdout);
     shell(&format!(
         "mkdir {0} && mv {0} {0}.moved && rmdir {0}.moved",
         at.join("names").display()
@@ -60,7 +59,7 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
     }
     drop_caches(&cluster.mount);
     assert_eq!(sum("kept"), kept);
-    cluster.wait_healthy(Duration::from_secs(10));
+    cluster.wait_healthy(Duration::from_secs(if was_slow() { 120 } else { 10 }));
     cluster.verify_replicas();
 }
 

@@ -77,11 +77,11 @@ fn a_standby_follows_with_users_and_limits_and_is_promoted() {
 #[test]
 fn the_repositories_of_every_release_are_restored() {
     let kept = concat!(env!("CARGO_MANIFEST_DIR"), "/releases/repositories");
-    let restore = r#"
+    let restore = r"
 for release in $KEPT/*/; do
-    cp -r $release/repository .; dfs backup check $R; dfs backup restore $R $M/new; dfs user show alice
-    (cd $M/new; find . -printf '%p %y %m %U:%G %n %T@ %l\n' | sort; find . -type f | sort | xargs md5sum) | diff $release/listing -
-    says role:engineer=read dfs acl get $M/new/v/d/text; says '1.0 GiB' dfs volume show $M/new/v; rm -r $R $M/new
-done"#;
+    to=$M/$(basename $release); cp -r $release/repository .; dfs backup check $R; dfs backup restore $R $to; dfs user show alice
+    (cd $to; find . -printf '%p %y %m %U:%G %n %T@ %l\n' | sort; find . -type f | sort | xargs md5sum) | diff $release/listing -
+    says role:engineer=read dfs acl get $to/v/d/text; says '1.0 GiB' dfs volume show $to/v; rm -r $R
+done";
     script(&DevCluster::up(), &format!("KEPT={kept}{REPOSITORY}{restore}"));
 }

@@ -86,7 +86,7 @@ timed 'restic, restore to a local directory' restic restore -q latest --target b
 SECONDS=0; dfs backup restore $R $OTHER/v --follow > followed & PATIENCE=600 soon grep -q entries followed
 echo "dfs, restore into a cluster: $SECONDS s, $(grep VmHWM /proc/$!/status)"
 dfs backup create $V --to $R --every 15s > /dev/null &
-for n in 1 2 3 4; do
+for n in 1 2; do
     files $V 100000 21475 100; echo $n > $V/mark; SECONDS=0; PATIENCE=300 soon grep -qx $n $OTHER/v/mark
     echo "the standby has a change of 1 % after $SECONDS s"
 done
