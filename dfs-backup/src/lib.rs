@@ -8,6 +8,7 @@ mod check;
 mod compare;
 mod create;
 mod crew;
+mod destination;
 mod error;
 pub mod format;
 mod lock;
@@ -22,13 +23,13 @@ mod snapshots;
 mod source;
 mod store;
 mod tally;
-mod target;
 #[cfg(test)]
 mod tests;
 
 pub use check::{CheckReport, Depth, check};
 pub use compare::compare;
 pub use create::{Backup, Base, Made};
+pub use destination::{Directory, Reach, cluster_directory, local_directory};
 pub use error::{Error, Result};
 pub use principals::{Principalship, restore_principals};
 pub use prune::{PruneReport, Pruning, prune};
@@ -38,4 +39,3 @@ pub use snapshots::{Difference, Patience, diff, inventory, make_snapshots};
 pub use source::{Cluster, Source};
 pub use store::Location;
 pub use tally::{Problem, Tally};
-pub use target::{Directory, Reach, cluster_directory, local_directory};

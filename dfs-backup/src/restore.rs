@@ -14,11 +14,11 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt as _};
 
 use crate::crew::{Crew, Job};
+use crate::destination::{Directory, File, Found};
 use crate::error::{Error, Result};
 use crate::format::{Body, Node, PAGE_ENTRIES, PIECE_BYTES, Totals};
 use crate::source::{Content, Listing, Source, is_zero};
 use crate::tally::{Path, Tally};
-use crate::target::{Directory, File, Found};
 
 const WORKERS: usize = 12;
 const READS: usize = 3;

@@ -15,6 +15,7 @@ mod pause;
 mod programs;
 mod users;
 mod write;
+mod writers;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -25,7 +26,7 @@ use dfs_common::wire::lease::{
 };
 use dfs_common::wire::meta::{Run, SESSION_LEASE_MS};
 use dfs_common::{InodeId, SessionId, SnapshotSlot, VolumeId};
-use pause::Pauses;
+use writers::Pauses;
 
 use crate::access::Access;
 use crate::grant::KEPT;
@@ -36,7 +37,7 @@ use epoch::Holds;
 pub use epoch::{HoldWait, Restriction, Trust};
 use holder::{Holder, Recall, RecallKind, SESSION_LEASES_MAX, first_run};
 use leased::{Lease, Leased, Recalled, Writer};
-pub use pause::PauseWait;
+pub use writers::PauseWait;
 
 /// Maximum number of inodes in the table, at some 110 bytes each. When it is full, the session with
 /// the most leases has to start a new run.

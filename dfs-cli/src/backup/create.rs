@@ -81,7 +81,7 @@ pub(super) async fn run(arguments: &BackupCreateArgs) -> Outcome {
         url: arguments.to.to_string(),
         path: cluster.path_in_cluster(&place).await?,
     };
-    let (connected, repository) = super::connect_and_open(
+    let (connected, repository) = super::opening::connect_and_open(
         &cluster,
         "dfs backup",
         (&arguments.to, arguments.passphrase_file.as_deref()),

@@ -92,7 +92,7 @@ async fn restore_and_compare(
 }
 
 pub(super) async fn run(arguments: &DrillArgs) -> Outcome {
-    let repository = super::open(&arguments.repository).await?;
+    let repository = super::opening::open(&arguments.repository).await?;
     let (manifest, tally) = (choose(&repository, &arguments.choice).await?, Arc::default());
     let age = u32::try_from((moment::now().to_parts().0 - manifest.time.to_parts().0).max(0)).unwrap_or(u32::MAX);
     // From here on, a signal must not end the program before it has cleaned up.

@@ -63,7 +63,7 @@ pub(super) async fn open_with(
         &arguments.repository.url,
         arguments.repository.passphrase_file.as_deref(),
     );
-    super::connect_and_open(&cluster, "dfs backup restore", repository).await
+    super::opening::connect_and_open(&cluster, "dfs backup restore", repository).await
 }
 
 /// One restore from a repository.
@@ -134,7 +134,7 @@ impl Job<'_> {
 
 pub(super) async fn run(arguments: &BackupRestoreArgs) -> Outcome {
     let Ok(place) = Place::of_directory(&arguments.target).or_else(|_| Place::planned(&arguments.target)) else {
-        return restore(arguments, super::open(&arguments.repository).await?, None).await;
+        return restore(arguments, super::opening::open(&arguments.repository).await?, None).await;
     };
     let (cluster, repository) = open_with(&place, arguments).await?;
     let outcome = restore(arguments, repository, Some(Arc::clone(&cluster))).await;

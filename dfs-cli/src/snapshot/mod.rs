@@ -3,18 +3,20 @@
 mod listing;
 mod located;
 mod restore;
+mod waiting;
 
 use std::path::Path;
 use std::time::Duration;
 
-use dfs_backup::{Patience, make_snapshots};
+use dfs_backup::make_snapshots;
 use dfs_common::snapshot::{MadeBy, SNAPSHOTS_DIRECTORY};
-use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange, Unpaused};
+use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange};
 use dfs_common::{Retention, SnapshotName, Timestamp};
 
 pub(crate) use self::listing::inventory;
 use self::located::Located;
 pub(crate) use self::located::{connect_both, names_of};
+pub(crate) use self::waiting::patience;
 use crate::args::{ClusterArgs, NamedArgs, PatienceArgs, ShowArgs, SnapshotVerb};
 use crate::failure::{Code, Failure, Outcome};
 use crate::moment::{self, Moment};
@@ -54,18 +56,6 @@ pub(crate) fn run(verb: &SnapshotVerb) -> Outcome {
         SnapshotVerb::Schedule {
             path, keep, cluster, ..
         } => block_on(schedule(path, keep.clone(), cluster)),
-    }
-}
-
-pub(crate) fn patience(arguments: PatienceArgs) -> Patience {
-    Patience {
-        wait: Duration::from_secs(arguments.wait.into()),
-        then: if arguments.force {
-            Unpaused::Ignore
-        } else {
-            Unpaused::Fail
-        },
-        notice: output::complain,
     }
 }
 

@@ -80,7 +80,7 @@ impl Origin {
             made_by: MadeBy::Administrator,
             held_until: None,
         };
-        let made = make_snapshots(&self.cluster.admin, new, super::patience(patience)).await;
+        let made = make_snapshots(&self.cluster.admin, new, super::waiting::patience(patience)).await;
         made.map_err(|error| {
             Failure::new(format!(
                 "the present state cannot be saved (--no-snapshot goes without): {}",

@@ -6,6 +6,7 @@ mod caching;
 mod callbacks;
 mod describe;
 mod existing;
+mod gate;
 mod held;
 #[cfg(test)]
 mod held_tests;

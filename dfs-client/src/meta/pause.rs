@@ -4,7 +4,7 @@
 //! all that have returned are durable.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
@@ -13,10 +13,9 @@ use dfs_common::wire::meta::MetaRequest;
 use dfs_common::wire::namespace::{SetAttributes, SetTime};
 use dfs_common::wire::snapshots::{PAUSE_MAX_MS, PauseId, Paused};
 use dfs_common::{ErrorCode, InodeId, Result, SessionId};
-use parking_lot::Mutex;
-use tokio::sync::{RwLock, RwLockReadGuard};
+use tokio::sync::RwLockReadGuard;
 use tokio::time::{Instant, timeout_at};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
 
 use super::buffers::Buffers;
 use super::session::Session;
@@ -33,14 +32,6 @@ impl dfs_common::Reason for ReadOnly {
     fn code(&self) -> ErrorCode {
         ErrorCode::ReadOnly
     }
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Pause {
-    gate: RwLock<()>,
-    /// Dropping the guard ends the pause.
-    present: Mutex<Option<(PauseId, DropGuard)>>,
-    is_standby: AtomicBool,
 }
 
 impl Session {

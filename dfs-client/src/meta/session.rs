@@ -26,9 +26,9 @@ use tokio::sync::{Notify, RwLock, watch};
 use tokio::time::Instant;
 
 use super::ahead::Ahead;
+use super::gate::Pause;
 use super::leases::Leases;
 use super::opens::OpenSet;
-use super::pause::Pause;
 use super::reason::Reason;
 use super::refusals::ReportedUpTo;
 use crate::clock::FileClock;

@@ -17,7 +17,6 @@ use dfs_disk::DiskFile;
 use super::format::{
     Lsn, RECORD_HEADER_BYTES, Reader, Sequence, Writer, data_bytes, is_run, level_code, level_from, record_length_bytes,
 };
-use super::pins::Pin;
 use super::types::REMEMBERED_REQUESTS;
 
 /// Consecutive blocks of one record.
@@ -144,6 +143,30 @@ pub(super) fn encode_extents(extents: &[Extent], out: &mut Writer) {
 
 pub(super) fn decode_extents(reader: &mut Reader<'_>) -> Option<Vec<Extent>> {
     (0..reader.u32()?).map(|_| Extent::decode(reader)).collect()
+}
+
+/// See `pins`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Pin {
+    pub(super) mark: PinMark,
+    /// What was replaced while this pin was the last. Sorted, disjoint.
+    pub(super) kept: Vec<Extent>,
+}
+
+impl Pin {
+    pub(super) fn encode(&self, out: &mut Writer) {
+        out.generation(self.mark.generation);
+        out.version(self.mark.version);
+        encode_extents(&self.kept, out);
+    }
+
+    pub(super) fn decode(reader: &mut Reader<'_>) -> Option<Self> {
+        let (generation, version) = (reader.generation()?, reader.version()?);
+        Some(Self {
+            mark: PinMark { generation, version },
+            kept: decode_extents(reader)?,
+        })
+    }
 }
 
 /// Flags of an encoded [`Entry`].

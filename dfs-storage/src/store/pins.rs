@@ -14,16 +14,8 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::PinMark;
 use dfs_common::{Generation, LiveSnapshots, SnapshotId, VolumeId};
 
-use super::format::{Reader, Writer};
-use super::index::{Entry, Extent, decode_extents, encode_extents, replace, within};
+use super::index::{Entry, Extent, Pin, replace, within};
 use super::types::Selection;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Pin {
-    pub(super) mark: PinMark,
-    /// What was replaced while this pin was the last. Sorted, disjoint.
-    pub(super) kept: Vec<Extent>,
-}
 
 impl Pin {
     pub(super) const fn snapshot(&self) -> SnapshotId {
@@ -36,20 +28,6 @@ impl Pin {
 
     fn keep(&mut self, extent: Extent) {
         replace(&mut self.kept, extent.first.0..extent.end(), Some(extent));
-    }
-
-    pub(super) fn encode(&self, out: &mut Writer) {
-        out.generation(self.mark.generation);
-        out.version(self.mark.version);
-        encode_extents(&self.kept, out);
-    }
-
-    pub(super) fn decode(reader: &mut Reader<'_>) -> Option<Self> {
-        let (generation, version) = (reader.generation()?, reader.version()?);
-        Some(Self {
-            mark: PinMark { generation, version },
-            kept: decode_extents(reader)?,
-        })
     }
 }
 

@@ -10,74 +10,7 @@ use dfs_common::wire::snapshots::{PauseId, Paused, Unpaused};
 use dfs_common::{SessionId, VolumeId};
 
 use super::LeaseTable;
-
-#[derive(Debug)]
-struct Pause {
-    id: PauseId,
-    volumes: BTreeSet<VolumeId>,
-    /// The sessions that have paused, and whether their changes are durable.
-    paused: BTreeMap<SessionId, bool>,
-    is_complete: bool,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Pauses {
-    /// Sessions of an earlier term, which may write anywhere.
-    earlier: BTreeSet<SessionId>,
-    /// Where the others have had a hold or a write lease.
-    written: BTreeMap<SessionId, BTreeSet<VolumeId>>,
-    told: BTreeMap<SessionId, PauseId>,
-    count: u64,
-    present: Option<Pause>,
-}
-
-/// What a pause still waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PauseWait {
-    Nothing,
-    Busy(SessionId),
-    Silent(SessionId),
-    /// It could not make its changes durable.
-    Unsynced(SessionId),
-}
-
-impl Pauses {
-    pub(super) fn new(earlier: BTreeSet<SessionId>) -> Self {
-        Self {
-            earlier,
-            ..Self::default()
-        }
-    }
-
-    pub(super) fn forget(&mut self, session: SessionId) {
-        self.earlier.remove(&session);
-        self.written.remove(&session);
-        self.told.remove(&session);
-    }
-
-    fn writes_to(&self, session: SessionId, volumes: &BTreeSet<VolumeId>) -> bool {
-        self.earlier.contains(&session)
-            || self
-                .written
-                .get(&session)
-                .is_some_and(|written| !written.is_disjoint(volumes))
-    }
-
-    fn writers<'a>(&'a self, volumes: &'a BTreeSet<VolumeId>) -> impl Iterator<Item = SessionId> + 'a {
-        self.earlier
-            .iter()
-            .chain(self.written.keys())
-            .copied()
-            .filter(|&session| self.writes_to(session, volumes))
-    }
-
-    fn of(&self, session: SessionId) -> Option<PauseId> {
-        self.present
-            .as_ref()
-            .filter(|pause| self.writes_to(session, &pause.volumes))
-            .map(|pause| pause.id)
-    }
-}
+use super::writers::{Pause, PauseWait};
 
 impl LeaseTable {
     /// To be called before a session learns of a hold or a write lease. `false`: it must not learn

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use dfs_common::{ClusterId, NodeName, RoutingTable, Timestamp};
 
-use super::snapshots::Catalog;
+use super::snapshots::catalog::Catalog;
 use super::trail::Audit;
 use crate::command::Outcome;
 use crate::name_hash::NameHash;

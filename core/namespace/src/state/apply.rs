@@ -9,7 +9,7 @@ use super::applier::{Applier, Ask};
 use super::changes::Condition;
 use super::machine::State;
 use super::once;
-use super::snapshots::Catalog;
+use super::snapshots::catalog::Catalog;
 use crate::command::{Command, CommandKind, Outcome};
 use crate::obstacle::OpError;
 use crate::rows::Counters;

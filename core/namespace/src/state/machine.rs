@@ -5,17 +5,15 @@ use std::sync::Arc;
 
 use dfs_audit::Head;
 use dfs_common::access::FIRST_USER;
-use dfs_common::wire::meta::UpdateId;
 use dfs_common::wire::routing::Changes;
-use dfs_common::{AccessEpoch, ClusterId, InodeId, NodeName, RoutingTable, SessionId, Timestamp, UserId, VolumeId};
+use dfs_common::{AccessEpoch, ClusterId, InodeId, RoutingTable, SessionId, Timestamp, UserId, VolumeId};
 use parking_lot::{Mutex, RwLock};
 
 use super::routing_rows;
 use super::rows::{FORMAT_VERSION, FormatRow};
 use super::shadow::Shadow;
-use super::snapshots::Catalog;
+use super::snapshots::catalog::Catalog;
 use super::trail::Audit;
-use crate::command::Outcome;
 use crate::home::Home;
 use crate::name_hash::NameHash;
 use crate::rows::{Body, Counters, InodeRow};
@@ -105,12 +103,6 @@ impl<S: Store> State<S> {
             orphans: counters.orphans,
             sessions: counters.sessions,
         }
-    }
-
-    /// The outcome of an update that has been carried out.
-    pub fn outcome_of(&self, id: UpdateId, asker: NodeName) -> Result<Option<Outcome>, StoreError> {
-        let _cache = self.cache.read();
-        super::once::outcome(&self.store, id, asker)
     }
 
     /// The store, for tools and tests.

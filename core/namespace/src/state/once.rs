@@ -54,3 +54,11 @@ impl<S: Store> State<S> {
         Ok(self.store.get(&keys::outcome(id))?.is_some())
     }
 }
+
+impl<S: Store> State<S> {
+    /// The outcome of an update that has been carried out.
+    pub fn outcome_of(&self, id: UpdateId, asker: NodeName) -> Result<Option<Outcome>, StoreError> {
+        let _cache = self.cache.read();
+        outcome(&self.store, id, asker)
+    }
+}

@@ -4,12 +4,11 @@
 //! So a snapshot has the first value that was saved for it or for a later one, and else the
 //! present one. Inodes that were numbered after a snapshot need nothing saved.
 
-mod catalog;
+pub(super) mod catalog;
 mod changes;
 mod commands;
 mod reads;
 mod saved;
 mod view;
 
-pub(super) use catalog::Catalog;
 pub(super) use saved::versions_of;
