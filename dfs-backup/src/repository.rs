@@ -29,7 +29,7 @@ const KEY_PURPOSE: &[u8] = b"dfs backup key";
 const TABLE_GUESS_BYTES: u64 = 16 << 10;
 const TABLES: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 /// Small files that share a blob are read at about the same time. Each blob has up to 2 MiB.
-const SHARED_BLOBS: NonZeroUsize = NonZeroUsize::new(24).unwrap();
+const SHARED_BLOBS: NonZeroUsize = NonZeroUsize::new(16).unwrap();
 
 #[derive(Serialize, Deserialize)]
 struct Configuration {

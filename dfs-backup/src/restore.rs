@@ -21,7 +21,7 @@ use crate::source::{Content, Listing, Source, is_zero};
 use crate::tally::{Path, Tally};
 
 const WORKERS: usize = 12;
-const READS: usize = 3;
+const READS: usize = 2;
 
 /// What becomes of that which the target has already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -51,7 +51,7 @@ pub(crate) use scrub::{ScrubArgs, ScrubVerb};
 pub(crate) use servers::{MetaArgs, NodeVerb, ServeArgs, ServerVerb};
 pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs, seconds};
 pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
-pub(crate) use snapshot::{InventoryArgs, NamedArgs, PatienceArgs, SnapshotVerb};
+pub(crate) use snapshot::{CloneArgs, InventoryArgs, NamedArgs, PatienceArgs, SnapshotVerb};
 pub(crate) use traces::{
     ConsoleArgs, Dimension, Level as LogLevel, LogsArgs, Order, TopArgs, TraceArgs, TraceVerb, WhyArgs,
 };
@@ -177,6 +177,8 @@ pub(crate) enum Verb {
     /// Locks of a file: list them, break them
     #[command(subcommand)]
     Lock(LockVerb),
+    /// Make a file that shares the data of another, in an instant
+    Clone(CloneArgs),
     /// Show the size of a tree, which the metadata group adds up
     Du(DuArgs),
     /// Print creations, finished writes, renames and removals from all mounts as JSON lines

@@ -48,6 +48,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "quota",
             "policy",
             "trash",
+            "clone",
             "du",
             "watch",
             "feed",

@@ -108,6 +108,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Trash(verb) => trash::run(verb),
         Verb::Lease(verb) => lease::run(verb),
         Verb::Lock(verb) => lock::run(verb),
+        Verb::Clone(arguments) => namespace::clone::run(arguments),
         Verb::Du(arguments) => du::run(arguments),
         Verb::Watch(arguments) => feed::watch(arguments),
         Verb::Feed(verb) => feed::run(verb),

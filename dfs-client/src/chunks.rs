@@ -16,13 +16,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use dfs_common::clone::Layer;
 use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{
     BlockRun, FileRuns, MutateRequest, Mutation, RunsWanted, StorageRequest, StorageResponse,
 };
 use dfs_common::{
-    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Level,
-    RequestId, Result, SequenceNumber, SessionId, StorageId, VolumeId,
+    BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Layout, Level,
+    RequestId, Result, SequenceNumber, SessionId, SnapshotSlot, StorageId, VolumeId,
 };
 use dfs_file::seen::Seen;
 use parking_lot::Mutex;
@@ -62,6 +63,36 @@ pub(crate) struct Found {
     pub(crate) runs: Vec<BlockRun>,
     /// For each run its seals, followed by its ciphertexts.
     pub(crate) payload: Bytes,
+}
+
+/// The blocks of a file, or of one of its bases.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StoredData {
+    /// For capabilities and messages.
+    pub(crate) inode: InodeId,
+    pub(crate) data: DataId,
+    pub(crate) layout: Layout,
+    pub(crate) snapshot: Option<SnapshotSlot>,
+}
+
+impl StoredData {
+    pub(crate) const fn own(inode: InodeId, data: DataId, layout: Layout) -> Self {
+        Self {
+            inode,
+            data,
+            layout,
+            snapshot: inode.snapshot(),
+        }
+    }
+
+    pub(crate) const fn of_base(inode: InodeId, layer: &Layer) -> Self {
+        Self {
+            inode,
+            data: layer.base.data,
+            layout: layer.layout,
+            snapshot: Some(layer.base.snapshot.slot()),
+        }
+    }
 }
 
 /// When a mutation becomes durable.
@@ -190,6 +221,7 @@ impl Chunks {
             level: Level::Quorum,
             not_before: ChunkVersion::NONE,
             session,
+            snapshot: inode.snapshot(),
         };
         // The write level, since the write that follows needs that many members.
         self.read_from(Target::Head, write_level, request, &[], deadline).await
@@ -199,7 +231,7 @@ impl Chunks {
     pub(crate) async fn read(
         &self,
         chain: ChainId,
-        (inode, chunk): (InodeId, ChunkId),
+        (inode, snapshot, chunk): (InodeId, Option<SnapshotSlot>, ChunkId),
         (first, blocks): (BlockIndex, u32),
         (session, level): (SessionId, Level),
         avoid: &[StorageId],
@@ -215,6 +247,7 @@ impl Chunks {
             level,
             not_before: ChunkVersion::NONE,
             session,
+            snapshot,
         };
         let mut target = Target::Reader { turn };
         if level == Level::One {
@@ -385,7 +418,9 @@ impl Chunks {
     pub(crate) async fn file_runs(
         &self,
         chain: ChainId,
-        (inode, data): (InodeId, DataId),
+        StoredData {
+            inode, data, snapshot, ..
+        }: StoredData,
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
         deadline: Instant,
@@ -398,7 +433,7 @@ impl Chunks {
             data,
             from,
             wanted,
-            snapshot: inode.snapshot(),
+            snapshot,
         };
         match self.drive(&ask, &build, &[]).await?.response {
             StorageResponse::FileRuns(runs) => Ok(runs),
@@ -435,6 +470,7 @@ impl Chunks {
             level: Level::One,
             not_before: version,
             session,
+            snapshot: inode.snapshot(),
         };
         match self.read_from(Target::Head, Level::One, request, &[], deadline).await {
             Ok(_) => Ok(false),
@@ -458,6 +494,7 @@ struct ReadRequest {
     level: Level,
     not_before: ChunkVersion,
     session: SessionId,
+    snapshot: Option<SnapshotSlot>,
 }
 
 impl ReadRequest {
@@ -471,7 +508,7 @@ impl ReadRequest {
             level: self.level,
             not_before: self.not_before,
             session: self.session,
-            snapshot: self.inode.snapshot(),
+            snapshot: self.snapshot,
         }
     }
 }

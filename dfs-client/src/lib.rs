@@ -80,6 +80,7 @@ pub use admin::AdminClient;
 pub use client::{Client, OpenDirectory};
 pub use data::allocate::Allocation;
 pub use data::holes::Seek;
+pub use data::share::Sharing;
 pub use dfs_file::retry;
 pub use kernel::{KernelCache, Refresh, Showing};
 pub use keys::Keys;

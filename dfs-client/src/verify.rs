@@ -6,21 +6,23 @@
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES, SEAL_SIZE_BYTES};
-use dfs_common::wire::namespace::Attributes;
+use dfs_common::wire::namespace::{Attributes, FileAttributes};
 use dfs_common::wire::storage::{BlockRun, StorageRequest, StorageResponse};
 use dfs_common::{
     BlockIndex, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, ErrorCode, Level, Result, RoutingTable, SessionId,
-    StorageId,
+    SnapshotSlot, StorageId,
 };
 use dfs_crypto::RootKey;
 use dfs_crypto::block::BlockCipher;
 use tokio::time::Instant;
 
-use crate::admin::{AdminClient, mismatch};
+use crate::admin::{AdminClient, ChunkPlace, mismatch};
+use crate::chunks::StoredData;
 use crate::data::reader::open;
 use crate::keys::Keys;
 
@@ -86,7 +88,7 @@ struct Found {
 }
 
 impl AdminClient {
-    /// Reads and opens every block of a regular file on every replica that is in sync.
+    /// Reads and opens every block of a regular file and of its bases on every replica that is in sync.
     ///
     /// # Errors
     /// `InvalidArgument` if it is not a regular file, and problems with the routing table or the
@@ -100,14 +102,54 @@ impl AdminClient {
                 &derived
             }
         };
-        let places = self.locate(attributes).await?;
-        let mut table = self.table().await?;
-        let mut report = FileReport::default();
+        let (mut places, mut report) = (self.locate(attributes).await?, FileReport::default());
         let Some(file) = &attributes.file else {
             return Ok(report);
         };
-        let cipher = self.cipher(keys, attributes, file).await?;
-        let blocks = file.layout.chunk_size_bytes / BLOCK_SIZE_BYTES as u32;
+        let mut cipher = self.cipher(keys, attributes, file).await?;
+        self.verify_data(
+            StoredData::own(attributes.inode, file.data, file.layout),
+            &cipher,
+            places,
+            &mut report,
+        )
+        .await?;
+        for (layer, visible) in file.layers.visible() {
+            cipher = Arc::new(cipher.open_base(layer.base.data, &layer.key)?);
+            let source = FileAttributes {
+                layout: layer.layout,
+                ..file.clone()
+            };
+            places = self
+                .locate(&Attributes {
+                    file: Some(source),
+                    ..attributes.clone()
+                })
+                .await?;
+            places.retain(|place| {
+                let next = visible.first_from(layer.layout.chunk_start(place.index));
+                next.is_some_and(|range| layer.layout.chunk_of(range.start) == place.index)
+            });
+            self.verify_data(
+                StoredData::of_base(attributes.inode, layer),
+                &cipher,
+                places,
+                &mut report,
+            )
+            .await?;
+        }
+        Ok(report)
+    }
+
+    async fn verify_data(
+        &self,
+        stored: StoredData,
+        cipher: &BlockCipher,
+        places: Vec<ChunkPlace>,
+        report: &mut FileReport,
+    ) -> Result<()> {
+        let mut table = self.table().await?;
+        let blocks = stored.layout.blocks_per_chunk();
         for mut place in places {
             let until = Instant::now() + CONVERGE_WITHIN;
             let all = loop {
@@ -115,9 +157,10 @@ impl AdminClient {
                     admin: self,
                     table: &table,
                     chain: &place.chain,
-                    chunk: ChunkId::new(file.data, place.index),
+                    chunk: ChunkId::new(stored.data, place.index),
+                    snapshot: stored.snapshot,
                     blocks,
-                    cipher: &cipher,
+                    cipher,
                 };
                 let all = look.converged().await;
                 if all.iter().all(|(_, found)| found.is_ok()) || Instant::now() >= until {
@@ -149,7 +192,7 @@ impl AdminClient {
                 report.missing.push(missing(&place.chain, place.index, serving));
             }
         }
-        Ok(report)
+        Ok(())
     }
 }
 
@@ -159,6 +202,7 @@ struct Look<'a> {
     table: &'a RoutingTable,
     chain: &'a ChainInfo,
     chunk: ChunkId,
+    snapshot: Option<SnapshotSlot>,
     blocks: u32,
     cipher: &'a BlockCipher,
 }
@@ -265,7 +309,7 @@ impl Look<'_> {
             level: Level::One,
             not_before: ChunkVersion::NONE,
             session: SessionId::SYSTEM,
-            snapshot: None,
+            snapshot: self.snapshot,
         };
         let (response, payload) = self.admin.storage_data(self.table, node, &request).await?;
         let StorageResponse::Read { version, runs } = response else {

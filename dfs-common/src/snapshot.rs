@@ -1,13 +1,15 @@
 //! Snapshots of volumes: their names, the inode numbers inside them, and what storage nodes know
 //! of them (docs/design/snapshots.md).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::DataId;
+use crate::clone::BaseId;
 use crate::error::{Error, ErrorCode, Reason};
 use crate::id::{InodeId, SnapshotId};
 use crate::name::ValidName;
@@ -186,10 +188,10 @@ impl Snapshot {
     }
 }
 
-/// The newest snapshot of a chunk's volume when the head accepted a mutation.
+/// The newest snapshot of a chunk's volume or data when the head accepted a mutation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
-    /// 0: the volume has none.
+    /// 0: there is none.
     pub after: SnapshotId,
     pub volume: VolumeId,
 }
@@ -210,6 +212,8 @@ pub struct LiveSnapshots {
     next: SnapshotId,
     all: BTreeMap<SnapshotId, VolumeId>,
     newest: BTreeMap<VolumeId, SnapshotId>,
+    /// Snapshots of single files, which clones show.
+    bases: BTreeSet<BaseId>,
 }
 
 impl LiveSnapshots {
@@ -224,15 +228,41 @@ impl LiveSnapshots {
             next,
             all,
             newest,
+            bases: BTreeSet::new(),
         }
+    }
+
+    #[must_use]
+    pub fn with_bases(self, bases: BTreeSet<BaseId>) -> Self {
+        Self { bases, ..self }
+    }
+
+    /// The bases of this data that are later than `after`, up to `until`.
+    pub fn bases_between(
+        &self,
+        data: DataId,
+        after: SnapshotId,
+        until: SnapshotId,
+    ) -> impl DoubleEndedIterator<Item = SnapshotId> {
+        let [after, until] = [after.min(until), until].map(|snapshot| BaseId { data, snapshot });
+        self.bases
+            .range((Bound::Excluded(after), Bound::Included(until)))
+            .map(|base| base.snapshot)
+    }
+
+    /// The snapshot of a volume or the base that a read of this data means.
+    #[must_use]
+    pub fn of_data(&self, data: DataId, slot: SnapshotSlot) -> Option<SnapshotId> {
+        slot.candidates(self.next)
+            .find(|&snapshot| self.all.contains_key(&snapshot) || self.bases.contains(&BaseId { data, snapshot }))
     }
 
     /// The generation of a mutation that is accepted now.
     #[must_use]
-    pub fn generation(&self, volume: VolumeId) -> Generation {
-        self.newest
-            .get(&volume)
-            .map_or(Generation::NONE, |&after| Generation { after, volume })
+    pub fn generation(&self, volume: VolumeId, data: DataId) -> Generation {
+        let base = self.bases_between(data, SnapshotId(0), self.next).next_back();
+        let newest = self.newest.get(&volume).copied().max(base);
+        newest.map_or(Generation::NONE, |after| Generation { after, volume })
     }
 
     #[must_use]
@@ -249,10 +279,15 @@ impl LiveSnapshots {
             .filter_map(move |(&id, &volume)| is_of_volume(volume).then_some(id))
     }
 
-    /// Whether such a snapshot may exist. A head may know a newer list than this one.
+    /// Whether such a snapshot or base may exist. A head may know a newer list than this one.
     #[must_use]
-    pub fn may_have(&self, after: SnapshotId, until: Generation) -> bool {
-        until.after >= self.next || self.between(after, until).next().is_some()
+    pub fn may_have(&self, data: DataId, after: SnapshotId, until: Generation) -> bool {
+        until.after >= self.next
+            || self
+                .between(after, until)
+                .chain(self.bases_between(data, after, until.after))
+                .next()
+                .is_some()
     }
 }
 
@@ -281,11 +316,28 @@ mod tests {
             volume,
         };
         assert_eq!(list.in_slot(SnapshotSlot(3)), Some(SnapshotId(SLOTS + 3)));
-        assert_eq!(list.generation(VolumeId(3)), Generation::NONE);
-        assert!(list.may_have(SnapshotId(1), until(9, one)));
-        assert!(!list.may_have(SnapshotId(2), until(9, one)));
-        assert!(!list.may_have(SnapshotId(0), until(9, other)));
-        assert!(list.may_have(SnapshotId(0), until(9, VolumeId::UNKNOWN)));
-        assert!(list.may_have(SnapshotId(5), until(SLOTS + 4, one)));
+        assert_eq!(list.generation(VolumeId(3), DataId::default()), Generation::NONE);
+        assert!(list.may_have(DataId::default(), SnapshotId(1), until(9, one)));
+        assert!(!list.may_have(DataId::default(), SnapshotId(2), until(9, one)));
+        assert!(!list.may_have(DataId::default(), SnapshotId(0), until(9, other)));
+        assert!(list.may_have(DataId::default(), SnapshotId(0), until(9, VolumeId::UNKNOWN)));
+        assert!(list.may_have(DataId::default(), SnapshotId(5), until(SLOTS + 4, one)));
+    }
+
+    #[test]
+    fn a_base_concerns_only_its_own_data() {
+        let (data, other, snapshot, volume) = (DataId::numbered(7), DataId::numbered(8), SnapshotId(3), VolumeId(1));
+        let list = LiveSnapshots::new(1, SnapshotId(4), [(SnapshotId(1), volume)].into())
+            .with_bases([BaseId { data, snapshot }].into());
+        let generation = list.generation(volume, data);
+        assert_eq!(
+            (generation.after, list.generation(volume, other).after),
+            (snapshot, SnapshotId(1))
+        );
+        assert!(list.may_have(data, SnapshotId(1), generation) && !list.may_have(other, SnapshotId(1), generation));
+        assert_eq!(
+            [data, other].map(|data| list.of_data(data, snapshot.slot())),
+            [Some(snapshot), None]
+        );
     }
 }

@@ -7,12 +7,16 @@
 
 use dfs_common::config::CipherLibrary;
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
-use dfs_common::{BlockIndex, ChunkIndex, ClusterId, DataId};
+use dfs_common::wire::namespace::WrappedKey;
+use dfs_common::{BlockIndex, ChunkIndex, ClusterId, DataId, VolumeId};
 
 use crate::aead::{Aead, NONCE_SIZE_BYTES};
 use crate::error::{CryptoError, Result};
-use crate::key::FileKey;
+use crate::key::{FileKey, KeyBinding};
 use crate::nonce::{NonceRange, NonceSource};
+
+/// The epoch of a file's data key. Always 0, since no file is sealed again with another key.
+pub(crate) const KEY_EPOCH: u32 = 0;
 
 /// Cluster 16, data id 16, chunk 4, block 4, key epoch 4; little-endian.
 const AAD_SIZE_BYTES: usize = 44;
@@ -21,6 +25,10 @@ const AAD_SIZE_BYTES: usize = 44;
 pub struct BlockCipher {
     aead: Aead,
     aad: [u8; AAD_SIZE_BYTES],
+    library: CipherLibrary,
+    key: FileKey,
+    /// Without a volume, since a clone from the trash may come back in another.
+    binding: KeyBinding,
 }
 
 impl std::fmt::Debug for BlockCipher {
@@ -45,7 +53,28 @@ impl BlockCipher {
         Ok(Self {
             aead: Aead::new(library, key.bytes())?,
             aad,
+            library,
+            key: key.clone(),
+            binding: KeyBinding {
+                cluster,
+                volume: VolumeId::DEFAULT,
+                data,
+            },
         })
+    }
+
+    /// The key of `base`, which only this file's key opens.
+    pub fn wrap_base(&self, base: &Self) -> Result<WrappedKey> {
+        self.key.base_kek().wrap(self.library, base.binding, 0, &base.key)
+    }
+
+    /// The cipher of the base that this file shows.
+    pub fn open_base(&self, data: DataId, wrapped: &WrappedKey) -> Result<Self> {
+        let key = self
+            .key
+            .base_kek()
+            .unwrap(self.library, KeyBinding { data, ..self.binding }, wrapped)?;
+        Self::new(self.library, self.binding.cluster, data, &key, KEY_EPOCH)
     }
 
     /// Appends one run to `out`: the seals (28 B each) of all blocks of `plaintext`, then their

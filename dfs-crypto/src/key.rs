@@ -23,6 +23,7 @@ const WRAPPED_SIZE_BYTES: usize = NONCE_SIZE_BYTES + KEY_SIZE_BYTES + TAG_SIZE_B
 const KEK_CONTEXT: &str = "dfs 2026-11 kek";
 const META_CONTEXT: &str = "dfs 2026-11 metadata servers";
 const RECORD_CONTEXT: &str = "dfs 2026-11 metadata records";
+const BASE_CONTEXT: &str = "dfs 2026-12 bases of clones";
 const NAME_CONTEXT: &str = "dfs 2026-11 name hash";
 
 macro_rules! secret {
@@ -173,6 +174,13 @@ fn wrap_aad(binding: KeyBinding, kek_version: u32) -> [u8; 40] {
     aad[20..24].copy_from_slice(&binding.volume.0.to_le_bytes());
     aad[24..].copy_from_slice(&binding.data.to_bytes());
     aad
+}
+
+impl FileKey {
+    /// Wraps the key of the base that this file shows.
+    pub(crate) fn base_kek(&self) -> Kek {
+        Kek(blake3::derive_key(BASE_CONTEXT, &self.0))
+    }
 }
 
 impl MetaKey {

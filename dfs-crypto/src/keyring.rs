@@ -10,13 +10,10 @@ use dfs_common::{KekVersion, VolumeId};
 use zeroize::Zeroizing;
 
 use crate::aead::KEY_SIZE_BYTES;
-use crate::block::BlockCipher;
+use crate::block::{BlockCipher, KEY_EPOCH};
 use crate::envelope::{self, Recipient};
 use crate::error::{CryptoError, Result};
 use crate::key::{FileKey, Kek, KeyBinding, RootKey};
-
-/// The epoch of a file's data key. Always 0, since no file is sealed again with another key.
-const KEY_EPOCH: u32 = 0;
 
 const FILES_KEY: &str = "files.key";
 

@@ -285,22 +285,28 @@ impl Filesystem for Adapter {
         reply.error(Errno::ENOTTY);
     }
 
-    /// ENOSYS makes the kernel copy by reading and writing, and it does not send this request
-    /// again.
     fn copy_file_range(
         &self,
-        _request: &Request,
+        request: &Request,
         _from: INodeNo,
-        _from_handle: FileHandle,
-        _from_offset: u64,
-        _to: INodeNo,
-        _to_handle: FileHandle,
-        _to_offset: u64,
-        _length: u64,
+        from_handle: FileHandle,
+        from_offset: u64,
+        to: INodeNo,
+        to_handle: FileHandle,
+        to_offset: u64,
+        length: u64,
         _flags: CopyFileRangeFlags,
         reply: ReplyWrite,
     ) {
-        reply.error(Errno::ENOSYS);
+        let handles = (convert::handle(from_handle), convert::handle(to_handle));
+        self.handlers.copy_file_range(
+            request,
+            self.inode(to),
+            handles,
+            (from_offset, to_offset),
+            length,
+            reply,
+        );
     }
 
     fn flush(&self, request: &Request, inode: INodeNo, handle: FileHandle, lock_owner: LockOwner, reply: ReplyEmpty) {

@@ -29,6 +29,7 @@ macro_rules! operations {
 
 operations! {
     Access = "access", Some(MountOperation::Getattr);
+    CopyFileRange = "copy_file_range", Some(MountOperation::Write);
     Create = "create", Some(MountOperation::Create);
     Fallocate = "fallocate", Some(MountOperation::Write);
     Flush = "flush", Some(MountOperation::Flush);

@@ -182,6 +182,7 @@ singles! {
             "Lookups and attributes that the mount answered by itself.";
         CacheMisses = "dfs_mount_cache_misses", None, Counter, MOUNTS,
             "Lookups and attributes for which it asked a metadata server.";
+        SharedBytes = "dfs_mount_shared", Bytes, Counter, MOUNTS, "Bytes that programs have cloned instead of copying them.";
         ReadAheadHits = "dfs_mount_read_ahead_hits", None, Counter, MOUNTS,
             "Pieces of files that were read ahead when a program asked for them.";
         ReadAheadMisses = "dfs_mount_read_ahead_misses", None, Counter, MOUNTS,

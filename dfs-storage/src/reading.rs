@@ -34,7 +34,8 @@ impl Read {
     /// Reads the blocks, once the member has admitted the request. May wait for the disk.
     pub fn fetch(self, store: &ChunkStore, live: &LiveSnapshots) -> Result<Fetched, StoreError> {
         // The member does not confirm a read whose snapshot is gone.
-        let selection = Selection::of(self.ask.snapshot, live).unwrap_or(Selection::WrittenBy(ChunkVersion::NONE));
+        let selection = Selection::of(self.ask.chunk.data, self.ask.snapshot, live)
+            .unwrap_or(Selection::WrittenBy(ChunkVersion::NONE));
         let data = store.read_selected(self.ask.chunk, selection, self.ask.first, self.ask.blocks)?;
         Ok(Fetched { read: self, data })
     }

@@ -129,8 +129,8 @@ const ALL: &[Long] = &[
     Long {
         name: "snapshots",
         takes: "15 min",
-        what: "databases in 20 snapshots, snapshots through 40 power cuts, and their cost with 500,000 files",
-        run: |more| ignored_tests(&with(&["snapshots_at_length::"], more)),
+        what: "databases in 20 snapshots, snapshots through 40 power cuts, their cost with 500,000 files, and clones",
+        run: |more| ignored_tests(&with(&["snapshots_at_length::", "clones::"], more)),
     },
     Long {
         name: "backups",

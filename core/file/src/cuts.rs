@@ -85,6 +85,13 @@ impl FileCore {
         self.view(attributes)
     }
 
+    /// Takes in the answer to a command that made the file a clone. Its close is a finished write.
+    pub fn base_appended(&mut self, attributes: &Attributes) {
+        self.length_set(attributes);
+        self.doubt_pages();
+        self.unannounced = crate::pending::Unannounced::Writes;
+    }
+
     /// The truncation epoch that this mount knows.
     pub fn cut(&self) -> CutEpoch {
         cut_of(&self.attributes)

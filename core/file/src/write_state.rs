@@ -136,6 +136,7 @@ mod tests {
                 cut: CutEpoch::NONE,
                 cuts: LastCuts::default(),
                 sparse: false,
+                layers: dfs_common::clone::Layers::default(),
             }),
             policy: Policy::default(),
             has_xattrs: false,

@@ -91,7 +91,7 @@ fn action(op: &NamespaceOp) -> (&'static str, bool) {
             ("set-attributes", is_recorded)
         }
         NamespaceOp::BeginCut { .. } => ("truncate", false),
-        NamespaceOp::SetLength { .. } | NamespaceOp::CommitWrite { .. } => ("write", false),
+        NamespaceOp::Share { .. } | NamespaceOp::SetLength { .. } | NamespaceOp::CommitWrite { .. } => ("write", false),
         NamespaceOp::SetXattr { name, .. } => ("set-xattr", grants(name)),
         NamespaceOp::RemoveXattr { name, .. } => ("remove-xattr", grants(name)),
         NamespaceOp::SetPolicy { .. } => ("set-policy", true),
@@ -262,6 +262,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
                 .map(|(root, detail)| record("create-snapshot", root, detail))
                 .collect();
         }
+        CommandKind::KeepBase(new) => ("clone", Some(new.target), format!("of inode {}", new.source)),
         CommandKind::ChangeSnapshots(change) => of_snapshots(change),
         CommandKind::ChangeFeed(change) if let Some(described) = of_feed(change) => described,
         CommandKind::Keys(KeyCommand::Record(event)) => of_keys(event),
@@ -300,6 +301,7 @@ const fn is_success(outcome: &Outcome) -> bool {
             | Outcome::UserAdded(Ok(_))
             | Outcome::Revoked(_)
             | Outcome::Snapshots(Ok(_))
+            | Outcome::Base(Ok(_))
             | Outcome::TokenIssued(Ok(_))
     )
 }

@@ -2,8 +2,10 @@
 //! `apply` does the same on every server.
 
 pub use dfs_chain::ClusterEvent;
+use dfs_common::clone::BaseId;
 use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::clones::BaseAge;
 use dfs_common::wire::feed::FeedChange;
 use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::keys::{KeyEvent, KeyReplacement, LogMark};
@@ -212,6 +214,20 @@ pub enum CommandKind {
     ChangeSnapshots(SnapshotChange),
     /// Drops some saved rows of removed snapshots.
     CollectSnapshots,
+    KeepBase(Box<NewBase>),
+    /// Drops the claims of these files on their bases, unless they show them, and bases without claims.
+    ReleaseBases(Vec<(BaseId, InodeId)>),
+}
+
+/// Keeps the data of a file for a clone. The leader has checked that the source may be read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewBase {
+    pub source: InodeId,
+    pub target: InodeId,
+    pub volume: VolumeId,
+    /// The command fills in the number of its snapshot.
+    pub row: crate::rows::BaseRow,
+    pub age: BaseAge,
 }
 
 /// Somebody has read a file, or has got the means to, for the audit trail.
@@ -310,4 +326,5 @@ pub enum Outcome {
     /// Certificates are revoked. Sessions from this one on were opened afterwards.
     Revoked(SessionId),
     Snapshots(Result<Vec<Snapshot>, Error>),
+    Base(Result<(BaseId, BaseAge), Error>),
 }

@@ -58,4 +58,4 @@ pub use context::Context;
 pub use name_hash::NameHash;
 pub use obstacle::{Growing, Obstacle, OpError, OpResult};
 pub use read::{find, names, read};
-pub use rows::{Body, Counters, DentryRow, HoldRow, InodeRow, LocksRow, OrphanRow, TrashRow, XattrRow};
+pub use rows::{BaseRow, Body, Counters, DentryRow, HoldRow, InodeRow, LocksRow, OrphanRow, TrashRow, XattrRow};

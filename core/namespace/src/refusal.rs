@@ -86,6 +86,10 @@ pub(crate) enum Refusal {
     KekRetired(VolumeId, dfs_common::KekVersion),
     #[error("data id {0} is not free")]
     DataInUse(DataId),
+    #[error("inode {0} cannot share that data: {1}")]
+    NotShared(InodeId, &'static str),
+    #[error("inode {0} is a clone, and would show its base in more than {max} ranges", max = dfs_common::clone::RANGES_MAX)]
+    Fragmented(InodeId),
     #[error("the state answers this itself")]
     NotFromRows,
     #[error("this does not work inside a snapshot; see: dfs inventory")]
@@ -113,7 +117,9 @@ impl Reason for Refusal {
             Self::TooFarApart { .. } => ErrorCode::TooDeep,
             Self::TooLong { .. } => ErrorCode::FileTooBig,
             Self::DefaultOfFile | Self::MoveOfOther(_) => ErrorCode::AccessDenied,
-            Self::OtherAttribute | Self::NotFromRows | Self::InSnapshot => ErrorCode::NotSupported,
+            Self::NotShared(..) | Self::Fragmented(_) | Self::OtherAttribute | Self::NotFromRows | Self::InSnapshot => {
+                ErrorCode::NotSupported
+            }
             Self::StaleCut { .. } => ErrorCode::StaleCut,
             Self::KeyOfOtherVolume(_) | Self::DataInUse(_) => ErrorCode::KeyMisbound,
             Self::KekRetired(..) => ErrorCode::NoKey,

@@ -1,6 +1,7 @@
 //! Values of the namespace's rows. `dfs_common::codec` encodes them; `store::keys` defines their
 //! keys.
 
+use dfs_common::clone::{Backing, Holes, Layer, Layers};
 use dfs_common::inode_rules::MODE_BITS;
 use dfs_common::units::DIRECTORY_ENTRY_BYTES;
 use dfs_common::wire::namespace::{Attributes, FileAttributes, FileKind, WrappedKey};
@@ -56,8 +57,7 @@ pub enum Body {
         /// See [`CutEpoch`].
         cut: CutEpoch,
         cuts: LastCuts,
-        /// See [`FileAttributes::sparse`].
-        sparse: bool,
+        backing: Backing,
     },
     Directory {
         /// The root's parent is the root.
@@ -108,6 +108,23 @@ pub struct OrphanRow {
     pub unlinked_at: Timestamp,
     /// It never had a name (`O_TMPFILE`), and may still get one.
     pub linkable: bool,
+}
+
+/// The source of a clone, as it was when its data was kept.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BaseRow {
+    /// Without key and ranges, which each clone has for itself.
+    pub layer: Layer,
+    pub below: Layers,
+    /// The source's ctime, the sum of its versions and its truncation epoch.
+    pub stamp: (Timestamp, u64, CutEpoch),
+}
+
+/// A file may show a base, which stays as long as it has such a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CloneRow {
+    pub(crate) volume: VolumeId,
+    pub(crate) since: Timestamp,
 }
 
 /// Something in the trash.
@@ -236,6 +253,14 @@ impl InodeRow {
         }
     }
 
+    /// What a clone shows of other files.
+    pub const fn layers(&self) -> Option<&Layers> {
+        match &self.body {
+            Body::Regular { backing, .. } => Some(&backing.layers),
+            _ => None,
+        }
+    }
+
     /// The directory through which a user reaches the inode. The root's is the root.
     pub(crate) const fn above(&self) -> Option<InodeId> {
         match self.body {
@@ -288,7 +313,7 @@ impl InodeRow {
                 versions,
                 cut,
                 cuts,
-                sparse,
+                backing,
             } => {
                 let file = FileAttributes {
                     data: *data,
@@ -297,7 +322,8 @@ impl InodeRow {
                     versions: versions.clone(),
                     cut: *cut,
                     cuts: cuts.clone(),
-                    sparse: *sparse,
+                    sparse: backing.holes == Holes::Possible,
+                    layers: backing.layers.clone(),
                 };
                 (*length_bytes, 0, Some(file))
             }

@@ -177,9 +177,11 @@ const fn owner_of(row: &InodeRow) -> Owner {
     }
 }
 
-const fn length_of(row: &InodeRow) -> u64 {
-    match row.body {
-        Body::Regular { length_bytes, .. } => length_bytes,
+fn length_of(row: &InodeRow) -> u64 {
+    match &row.body {
+        Body::Regular {
+            length_bytes, backing, ..
+        } => backing.layers.kept_bytes().max(*length_bytes),
         _ => 0,
     }
 }

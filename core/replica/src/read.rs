@@ -92,7 +92,9 @@ impl ReplicaCore {
         self.admit_client(now, epoch)?;
         Self::check_session(read.session, store)?;
         match read.snapshot {
-            Some(slot) if store.snapshots().in_slot(slot).is_none() => return Err(Refusal::SnapshotGone.into()),
+            Some(slot) if store.snapshots().of_data(read.chunk.data, slot).is_none() => {
+                return Err(Refusal::SnapshotGone.into());
+            }
             None if store.cut(read.chunk) == CutEpoch::GONE => return Err(Refusal::Removed(read.chunk).into()),
             _ => {}
         }

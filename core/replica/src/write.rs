@@ -113,7 +113,7 @@ impl ReplicaCore {
             version: before.successor(epoch),
             stamp: queue.stamp(request.chunk, store).tick(now.wall),
             everywhere,
-            generation: store.snapshots().generation(request.volume),
+            generation: store.snapshots().generation(request.volume, request.chunk.data),
         };
         self.stage(request, payload, place, waiter);
     }

@@ -76,10 +76,12 @@ impl Contents {
             &file.node.body,
             &file.attributes.file,
         ) {
-            let is_unwritten = scope
-                .base
-                .as_ref()
-                .map_or(stamp == present, |(_, written)| !written.contains(&data.data));
+            // A clone changes without a write to the chains.
+            let is_unwritten = stamp == present
+                && scope
+                    .base
+                    .as_ref()
+                    .is_none_or(|(_, written)| !written.contains(&data.data));
             if is_unwritten && *length == file.attributes.length_bytes {
                 return Some(pieces.clone());
             }

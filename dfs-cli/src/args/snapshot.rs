@@ -1,4 +1,4 @@
-//! Arguments of `dfs snapshot` and `dfs inventory`.
+//! Arguments of `dfs snapshot`, `dfs clone` and `dfs inventory`.
 
 use std::path::PathBuf;
 
@@ -125,4 +125,15 @@ pub(crate) struct InventoryArgs {
     pub(crate) named: NamedArgs,
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CloneArgs {
+    /// A regular file on a mount, also in .snapshots
+    pub(crate) source: PathBuf,
+    /// A new name in the same volume, or a directory for it
+    pub(crate) target: PathBuf,
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
+    pub(crate) output: super::show::Format,
 }

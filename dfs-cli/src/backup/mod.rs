@@ -8,6 +8,9 @@ mod restore;
 mod standby;
 mod upkeep;
 
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
 use dfs_backup::{Depth, Pruning};
 use dfs_common::wire::snapshots::Promotion;
 
@@ -17,6 +20,9 @@ use crate::failure::Outcome;
 use crate::system::runtime;
 
 pub(crate) fn run(verb: &BackupVerb) -> Outcome {
+    if matches!(verb, BackupVerb::Restore(_)) {
+        return_memory_soon();
+    }
     runtime::raise_descriptors();
     // Unlike a server, it compresses and calls the file system on its workers.
     let workers = std::thread::available_parallelism().map_or(2, |count| count.get().clamp(2, 8));
@@ -28,6 +34,20 @@ pub(crate) fn run(verb: &BackupVerb) -> Outcome {
     // A request to a store that does not answer cannot be interrupted.
     runtime.shutdown_background();
     outcome
+}
+
+/// A restore frees buffers so quickly that the allocator's usual delay of a second costs 70 MiB. It
+/// reads this setting only at its start, so the program starts again.
+fn return_memory_soon() {
+    const DELAY_MS: &str = "MIMALLOC_PURGE_DELAY";
+    let mut arguments = std::env::args_os();
+    if let (None, Some(name), Ok(program)) = (std::env::var_os(DELAY_MS), arguments.next(), std::env::current_exe()) {
+        let _ = Command::new(program)
+            .arg0(name)
+            .args(arguments)
+            .env(DELAY_MS, "10")
+            .exec();
+    }
 }
 
 async fn dispatch(verb: &BackupVerb) -> Outcome {

@@ -21,6 +21,7 @@ use crate::namespace::place::{Place, Use};
 use crate::system::runtime::block_on;
 use crate::{config, output};
 
+const PATHS_TOGETHER: usize = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The leader may not have noticed a backup that was just made.
 const BACKUP_WAIT: Duration = Duration::from_secs(3);
@@ -47,6 +48,8 @@ struct Evidence {
     could_still_open: Vec<String>,
     /// Backups of the keys that have a destroyed version.
     backups: Vec<String>,
+    /// Files that share data with a shredded one, and stay readable.
+    clones: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -214,6 +217,7 @@ async fn shred_files(paths: &[PathBuf], cluster: &ClusterArgs) -> Outcome<Eviden
         files.insert(found.inode, path);
     }
     let client = cluster.client;
+    let clones = clones_of(&client, files.keys().copied().collect()).await?;
     let mut retiring: BTreeMap<VolumeId, BTreeSet<KekVersion>> = BTreeMap::new();
     for (&inode, path) in &files {
         let (volume, versions) = client
@@ -229,7 +233,29 @@ async fn shred_files(paths: &[PathBuf], cluster: &ClusterArgs) -> Outcome<Eviden
     let names = files
         .iter()
         .map(|(inode, path)| format!("{} (inode {inode})", path.display()));
-    evidence(client, names.collect(), retiring).await
+    Ok(Evidence {
+        clones,
+        ..evidence(client, names.collect(), retiring).await?
+    })
+}
+
+/// The other files that have a key to the data of these, by their paths in the cluster.
+async fn clones_of(client: &AdminClient, files: BTreeSet<InodeId>) -> Outcome<Vec<String>> {
+    let mut all = BTreeSet::new();
+    for &inode in &files {
+        all.extend(client.clones_of(inode).await?);
+    }
+    all.retain(|&inode| !files.iter().any(|file| file.original() == inode));
+    let mut names = Vec::new();
+    for inodes in Vec::from_iter(all).chunks(PATHS_TOGETHER) {
+        for (inode, path) in inodes.iter().zip(client.paths_of(inodes.to_vec()).await?) {
+            names.push(match path {
+                Some(path) => format!("{} (inode {inode})", String::from_utf8_lossy(&path)),
+                None => format!("inode {inode}, which has several names, or is in the trash or a snapshot"),
+            });
+        }
+    }
+    Ok(names)
 }
 
 async fn evidence(
@@ -289,6 +315,7 @@ async fn evidence(
             .chain(remaining_ways(&snapshot).map(str::to_owned))
             .collect(),
         backups: backups.into_iter().collect(),
+        clones: Vec::new(),
     })
 }
 
@@ -342,6 +369,12 @@ fn print(evidence: &Evidence) {
         ));
     }
     output::line(&format!("confirmed  {}", evidence.confirmed_by.join(", ")));
+    if !evidence.clones.is_empty() {
+        output::line("These files share its data and stay readable. Shred them too, or its key is not gone:");
+    }
+    for clone in &evidence.clones {
+        output::line(&format!("  - {clone}"));
+    }
     output::line("Backups of metadata and storage nodes no longer open it. With such backups, these still could:");
     for way in &evidence.could_still_open {
         output::line(&format!("  - {way}"));

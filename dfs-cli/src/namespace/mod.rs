@@ -1,6 +1,7 @@
 //! Commands about files, directories and volumes, and how they find their paths.
 
 pub(crate) mod access;
+pub(crate) mod clone;
 pub(crate) mod du;
 pub(crate) mod lease;
 pub(crate) mod lock;

@@ -16,7 +16,7 @@ use crate::mounting;
 use crate::namespace::place::{Cluster, Place, Use};
 
 /// Tools read ahead by themselves, and must stay small.
-const BUFFER_BYTES: usize = 32 << 20;
+const BUFFER_BYTES: usize = 16 << 20;
 
 pub(super) struct Located {
     pub(super) cluster: Cluster,

@@ -109,6 +109,14 @@ impl AdminClient {
         }
     }
 
+    /// The other files that can decrypt data of this one: its clones, its sources, and theirs.
+    pub async fn clones_of(&self, inode: InodeId) -> Result<Vec<InodeId>> {
+        match self.ask_snapshots(SnapshotQuery::Clones(inode)).await? {
+            SnapshotAnswer::Clones(clones) => Ok(clones),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+
     /// The data that was written between two snapshots of a volume, as the chains know it.
     pub async fn written_data(&self, since: &Snapshot, until: &Snapshot) -> Result<BTreeSet<DataId>> {
         let (mut table, mut all) = (self.table().await?, BTreeSet::new());

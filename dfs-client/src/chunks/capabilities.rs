@@ -30,7 +30,7 @@ impl Chunks {
                 return Ok(all);
             }
         }
-        all.push(self.session.capability(ask.inode, deadline).await?);
+        all.extend(self.session.capabilities(ask.inode, deadline).await?);
         Ok(all)
     }
 

@@ -1,16 +1,19 @@
 //! Reads and writes open files, and changes which of their bytes take up space.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::wire::namespace::{Attributes, Caller};
-use dfs_common::{FileHandleId, Result};
+use dfs_common::{ErrorCode, FileHandleId, Result};
+use dfs_metrics::Count;
 use tokio::time::Instant;
 
 use super::{Client, detached};
 use crate::data::allocate::{Allocation, check_room};
 use crate::data::holes::Seek;
+use crate::data::share::Sharing;
 use crate::data::writer::{Origin, too_big};
 use crate::kernel::Kernel;
 
@@ -166,7 +169,44 @@ impl Client {
         detached(async move {
             let _unpaused = mount.session.unpaused().await;
             let _used = mount.using(&file);
-            mount.punch(&file, caller, range).await
+            match mount.punch(&file, caller, range.clone()).await {
+                // A clone has room for few holes in what it shows of its base.
+                Err(error) if error.code == ErrorCode::NotSupported => mount.write_zeros(&handle, range).await,
+                outcome => outcome,
+            }
+        })
+        .await
+    }
+
+    /// Makes `target` show these bytes of `source` at the same offsets, without copying them. Later
+    /// changes of one file do not affect the other. The range must begin at a multiple of 4 KiB, and
+    /// not before the end of `target`.
+    ///
+    /// Returns how many bytes are shared, which is fewer at the end of `source`. `None`: the caller
+    /// has to copy them. That is also the way on after an error.
+    pub async fn share(
+        &self,
+        caller: Caller,
+        (source, target): (FileHandleId, FileHandleId),
+        range: Range<u64>,
+        sharing: Sharing,
+    ) -> Result<Option<u64>> {
+        let (source, target) = (self.handle(source).await?, self.handle(target).await?);
+        let mount = Arc::clone(self.mount());
+        mount.session.check_writable([target.file.inode])?;
+        if !source.mode.read || !target.mode.write || target.mode.append {
+            return Ok(None);
+        }
+        let sharing = if target.mode.direct { Sharing::Always } else { sharing };
+        detached(async move {
+            let _unpaused = mount.session.unpaused().await;
+            let (files, start) = ((&source.file, &target.file), range.start);
+            let _used = (mount.using(files.0), mount.using(files.1));
+            let shared = Box::pin(mount.share(caller, files, range, sharing))
+                .await?
+                .map(|end| end - start);
+            Count::SharedBytes.add(shared.unwrap_or(0));
+            Ok(shared)
         })
         .await
     }

@@ -6,13 +6,15 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use dfs_common::clone::Holes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, FileAttributes, NamespaceAnswer, NamespaceRead, READS_MAX};
 use dfs_common::wire::storage::RunsWanted;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ErrorCode, Level, Result, SnapshotId};
+use dfs_common::{BlockIndex, ChainId, ChunkIndex, ErrorCode, Layout, Level, Result, SnapshotId};
 
 use super::Client;
+use crate::chunks::StoredData;
 use crate::leader::mismatch;
 use crate::mount::reason::Reason;
 use crate::mount::state::Reading;
@@ -45,17 +47,18 @@ impl Client {
         Ok(all)
     }
 
-    async fn chains_of(&self, data: &FileAttributes, chunks: Range<u32>) -> Result<Vec<ChainId>> {
-        let (mount, layout) = (self.mount(), data.layout);
+    /// The chains that have a file's first `length` bytes.
+    async fn chains_of(&self, layout: Layout, length: u64) -> Result<Vec<ChainId>> {
+        let mount = self.mount();
         let routing = mount
             .chunks
             .routing()
             .with_table(layout.table, mount.deadline())
             .await?;
         let table = routing.tables.get(&layout.table).ok_or(ErrorCode::StaleEpoch)?;
-        let chunks = chunks.take(layout.chains(table).count());
-        Ok(chunks
-            .filter_map(|index| layout.chain_of(table, ChunkIndex(index)))
+        Ok(layout
+            .chains(table)
+            .take(length.div_ceil(layout.chunk_size_bytes.into()) as usize)
             .collect())
     }
 
@@ -64,46 +67,28 @@ impl Client {
         const _: () = assert!(MAX_IO_SIZE_BYTES >= 1 << 20, "a span must fit into one request");
         let (mount, data, offset) = (self.mount(), data_of(file)?, index << 20);
         let cipher = mount.session.cipher(file, data, mount.deadline()).await?;
-        let mut all = Vec::new();
-        for span in data
-            .layout
-            .spans(offset, file.length_bytes.saturating_sub(offset).min(1 << 20))
-        {
-            let chain = self
-                .chains_of(data, span.index.0..span.index.0 + 1)
-                .await?
-                .pop()
-                .ok_or_else(mismatch)?;
-            let reading = Reading {
-                inode: file.inode,
-                cipher: &cipher,
-                level: Level::Quorum,
-                session: mount.session.id(),
-            };
-            let blocks = (
-                BlockIndex(span.offset_bytes / BLOCK_SIZE_BYTES as u32),
-                span.length_bytes.div_ceil(BLOCK_SIZE_BYTES as u32),
-            );
-            let (_, mut plain) = mount
-                .open_blocks(
-                    reading,
-                    chain,
-                    ChunkId::new(data.data, span.index),
-                    blocks,
-                    mount.deadline(),
-                )
-                .await?;
-            plain.truncate(span.length_bytes as usize);
-            if all.is_empty() {
-                all = plain;
-            } else {
-                all.append(&mut plain);
-            }
-        }
-        Ok(all)
+        let reading = Reading {
+            inode: file.inode,
+            snapshot: file.inode.snapshot(),
+            cipher: &cipher,
+            level: Level::Quorum,
+            session: mount.session.id(),
+        };
+        let (size, stored) = (
+            file.length_bytes.saturating_sub(offset).min(1 << 20),
+            StoredData::own(file.inode, data.data, data.layout),
+        );
+        let (mut bytes, holes) = mount
+            .read_stored(reading, stored, offset..offset + size, mount.deadline())
+            .await?;
+        mount
+            .fill_holes(reading, &data.layers, holes, (offset, &mut bytes), mount.deadline())
+            .await?;
+        bytes.truncate(size as usize);
+        Ok(bytes)
     }
 
-    /// Calls `each` for the bytes of a file that are not in holes, in no order. With `since`, for
+    /// Calls `each` for the bytes of a file that are not in holes, in no order and perhaps twice. With `since`, for
     /// those that were written or removed after that snapshot instead.
     pub async fn find_ranges(
         &self,
@@ -111,23 +96,73 @@ impl Client {
         since: Option<SnapshotId>,
         mut each: impl FnMut(Range<u64>),
     ) -> Result<()> {
-        let (mount, data) = (self.mount(), data_of(file)?);
-        if since.is_none() && !data.sparse {
+        let data = data_of(file)?;
+        let own = StoredData::own(file.inode, data.data, data.layout);
+        if let Some(since) = since {
+            let read = NamespaceRead::GetAttributes {
+                inode: file.inode.in_snapshot(since.slot()),
+            };
+            let Some(NamespaceAnswer::Attributes(earlier)) = self.read_uncached(&[read]).await?.pop().transpose()?
+            else {
+                return Err(mismatch());
+            };
+            data.layers
+                .differences(&data_of(&earlier)?.layers)
+                .as_slice()
+                .iter()
+                .cloned()
+                .for_each(&mut each);
+            return self
+                .find_runs(own, file.length_bytes, RunsWanted::ChangedSince(since.slot()), each)
+                .await;
+        }
+        if !data.sparse {
             each(0..file.length_bytes);
             return Ok(());
         }
-        let wanted = since.map_or(RunsWanted::First, |id| RunsWanted::ChangedSince(id.slot()));
-        let chunks = u32::try_from(file.length_bytes.div_ceil(data.layout.chunk_size_bytes.into())).unwrap_or(u32::MAX);
-        for chain in self.chains_of(data, 0..chunks).await? {
+        for (layer, visible) in data.layers.visible() {
+            let mut shown = |range: Range<u64>| {
+                visible
+                    .intersection(&range.into())
+                    .as_slice()
+                    .iter()
+                    .cloned()
+                    .for_each(&mut each);
+            };
+            match layer.holes {
+                Holes::None => shown(0..layer.length_bytes),
+                Holes::Possible => {
+                    self.find_runs(
+                        StoredData::of_base(file.inode, layer),
+                        layer.length_bytes,
+                        RunsWanted::First,
+                        shown,
+                    )
+                    .await?;
+                }
+            }
+        }
+        self.find_runs(own, file.length_bytes, RunsWanted::First, each).await
+    }
+
+    async fn find_runs(
+        &self,
+        stored: StoredData,
+        length: u64,
+        wanted: RunsWanted,
+        mut each: impl FnMut(Range<u64>),
+    ) -> Result<()> {
+        let mount = self.mount();
+        for chain in self.chains_of(stored.layout, length).await? {
             let mut from = Some((ChunkIndex(0), BlockIndex(0)));
             while let Some(start) = from {
                 let found = mount
                     .chunks
-                    .file_runs(chain, (file.inode, data.data), start, wanted, mount.deadline())
+                    .file_runs(chain, stored, start, wanted, mount.deadline())
                     .await?;
                 for run in &found.runs {
-                    let start = data.layout.block_start(run.chunk, run.first).min(file.length_bytes);
-                    each(start..(start + u64::from(run.blocks) * BLOCK_SIZE_BYTES as u64).min(file.length_bytes));
+                    let start = stored.layout.block_start(run.chunk, run.first).min(length);
+                    each(start..(start + u64::from(run.blocks) * BLOCK_SIZE_BYTES as u64).min(length));
                 }
                 from = found
                     .runs

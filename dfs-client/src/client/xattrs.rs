@@ -20,6 +20,15 @@ impl Client {
             let (cluster, token) = &self.shared.identity;
             return Ok(format!("{cluster} {inode} {}", token.as_deref().unwrap_or_default()).into_bytes());
         }
+        if name == dfs_common::clone::SHARED_ATTRIBUTE.as_bytes() {
+            let file = self.attributes(inode).await?.file.ok_or(ErrorCode::NoAttribute)?;
+            return Ok(file
+                .layers
+                .top()
+                .map_or(0, |top| top.ranges.bytes())
+                .to_string()
+                .into_bytes());
+        }
         if name == ACCESS_ATTRIBUTE.as_bytes() {
             let read = NamespaceRead::Access { inode, user: None };
             return match self.ask(read).await? {

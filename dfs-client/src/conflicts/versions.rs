@@ -124,6 +124,7 @@ impl Client {
             }
             let reading = Reading {
                 inode,
+                snapshot: None,
                 cipher: &cipher,
                 level: Level::Quorum,
                 session: mount.session.id(),

@@ -6,17 +6,20 @@
 //! [`FileAttributes::sparse`]: dfs_common::wire::namespace::FileAttributes::sparse
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
+use dfs_common::clone::Holes;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::storage::{FileRun, FileRuns, RunsWanted};
-use dfs_common::{BlockIndex, ChainId, ChunkIndex, DataId, InodeId, Layout, Result};
+use dfs_common::{BlockIndex, ChainId, ChunkIndex, ErrorCode, Result};
 use dfs_net::BoxFuture;
 use dfs_tasks::trace;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::chunks::StoredData;
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
@@ -53,19 +56,29 @@ impl Mount {
             let Some(file) = attributes.file.as_ref().filter(|file| file.sparse) else {
                 return Ok(attributes.length_bytes);
             };
-            let start = (ChunkIndex(0), BlockIndex(0));
-            let every = self
-                .runs(
-                    (attributes.inode, file.data),
-                    &file.layout,
-                    start,
-                    RunsWanted::Count,
-                    deadline,
-                )
+            let mut bytes = self
+                .stored_bytes(StoredData::own(attributes.inode, file.data, file.layout), deadline)
                 .await?;
-            let blocks: u64 = every.iter().map(|runs| runs.blocks).sum();
-            Ok(blocks * BLOCK_SIZE_BYTES as u64)
+            // Blocks that hide those of a base count twice.
+            for (layer, visible) in file.layers.visible() {
+                let room = attributes.length_bytes.saturating_sub(bytes).min(visible.bytes());
+                bytes += match layer.holes {
+                    Holes::None => return Ok(bytes + room),
+                    Holes::Possible => room.min(
+                        self.stored_bytes(StoredData::of_base(attributes.inode, layer), deadline)
+                            .await?,
+                    ),
+                };
+            }
+            Ok(bytes)
         })
+    }
+
+    async fn stored_bytes(self: &Arc<Self>, stored: StoredData, deadline: Instant) -> Result<u64> {
+        let every = self
+            .runs(stored, (ChunkIndex(0), BlockIndex(0)), RunsWanted::Count, deadline)
+            .await?;
+        Ok(every.iter().map(|runs| runs.blocks).sum::<u64>() * BLOCK_SIZE_BYTES as u64)
     }
 
     /// The first offset at or after `offset` that has data or is in a hole, whichever `what` names.
@@ -113,11 +126,56 @@ impl Mount {
         offset: u64,
         deadline: Instant,
     ) -> Result<Option<u64>> {
-        let layout = &file.layout;
+        let mut first = self.next_block(file.stored(), offset, deadline).await?;
+        for (layer, visible) in file.layers().visible() {
+            let mut at = offset;
+            while let Some(range) = visible
+                .first_from(at)
+                .filter(|range| first.is_none_or(|first| range.start < first))
+            {
+                let found = match layer.holes {
+                    Holes::None => Some(range.start),
+                    Holes::Possible => {
+                        self.next_block(StoredData::of_base(file.inode, layer), range.start, deadline)
+                            .await?
+                    }
+                };
+                at = found.unwrap_or(u64::MAX);
+                if at < range.end {
+                    first = Some(first.map_or(at, |first| first.min(at)));
+                }
+            }
+        }
+        Ok(first)
+    }
+
+    /// A hole is where neither the file nor a base that it shows has a block.
+    async fn next_hole(&self, file: &FileState, mut at: u64, length: u64, deadline: Instant) -> Result<u64> {
+        let layers = file.layers();
+        loop {
+            let own_hole = self.next_gap(file.stored(), at..length, deadline).await?;
+            at = own_hole;
+            for (layer, visible) in layers.visible() {
+                if let Some(range) = visible.first_from(at).filter(|range| range.start == at) {
+                    at = match layer.holes {
+                        Holes::None => range.end,
+                        Holes::Possible => {
+                            self.next_gap(StoredData::of_base(file.inode, layer), range, deadline)
+                                .await?
+                        }
+                    };
+                }
+            }
+            if at == own_hole || at >= length {
+                return Ok(at.min(length));
+            }
+        }
+    }
+
+    async fn next_block(self: &Arc<Self>, stored: StoredData, offset: u64, deadline: Instant) -> Result<Option<u64>> {
+        let layout = &stored.layout;
         let from = (layout.chunk_of(offset), layout.block_of(offset));
-        let every = self
-            .runs((file.inode, file.data), layout, from, RunsWanted::First, deadline)
-            .await?;
+        let every = self.runs(stored, from, RunsWanted::First, deadline).await?;
         let firsts = every.iter().filter_map(|runs| runs.runs.first());
         let starts = firsts.map(|run| layout.block_start(run.chunk, run.first).max(offset));
         Ok(starts.min())
@@ -125,14 +183,16 @@ impl Mount {
 
     /// Goes chunk by chunk, because each lies on a chain of its own. One query to a chain covers
     /// many chunks.
-    async fn next_hole(self: &Arc<Self>, file: &FileState, offset: u64, length: u64, deadline: Instant) -> Result<u64> {
-        let layout = &file.layout;
+    async fn next_gap(&self, stored: StoredData, range: Range<u64>, deadline: Instant) -> Result<u64> {
+        let (layout, length) = (&stored.layout, range.end);
         let mut known: BTreeMap<ChainId, FileRuns> = BTreeMap::new();
-        let mut at = offset;
+        let mut at = range.start;
         while at < length {
             let (chunk, block) = (layout.chunk_of(at), layout.block_of(at));
-            let table = self.chunks.routing().with_table(file.layout.table, deadline).await?;
-            let chain = file.chain_of(&table, chunk)?;
+            let routing = self.chunks.routing().with_table(layout.table, deadline).await?;
+            let chain = layout
+                .chain_of(&routing.tables[&layout.table], chunk)
+                .ok_or(ErrorCode::StaleEpoch)?;
             let run = known.get(&chain).and_then(|found| covering(found, chunk, block));
             let run = match (run, known.get(&chain)) {
                 (Some(run), _) => Some(run),
@@ -140,10 +200,7 @@ impl Mount {
                 (None, Some(found)) if !found.more => None,
                 _ => {
                     let (from, wanted) = ((chunk, block), RunsWanted::First);
-                    let found = self
-                        .chunks
-                        .file_runs(chain, (file.inode, file.data), from, wanted, deadline)
-                        .await?;
+                    let found = self.chunks.file_runs(chain, stored, from, wanted, deadline).await?;
                     let run = covering(&found, chunk, block);
                     known.insert(chain, found);
                     run
@@ -162,18 +219,17 @@ impl Mount {
     /// Queries every chain that may have part of the file.
     async fn runs(
         self: &Arc<Self>,
-        file: (InodeId, DataId),
-        layout: &Layout,
+        stored: StoredData,
         from: (ChunkIndex, BlockIndex),
         wanted: RunsWanted,
         deadline: Instant,
     ) -> Result<Vec<FileRuns>> {
-        let chains = self.chains(layout, deadline).await?;
+        let chains = self.chains(&stored.layout, deadline).await?;
         let mut questions = JoinSet::new();
         for chain in chains {
             let mount = Arc::clone(self);
             questions.spawn(trace::follow(async move {
-                mount.chunks.file_runs(chain, file, from, wanted, deadline).await
+                mount.chunks.file_runs(chain, stored, from, wanted, deadline).await
             }));
         }
         let mut every = Vec::new();

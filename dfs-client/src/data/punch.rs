@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
-use dfs_common::units::BLOCK_SIZE_BYTES;
+use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
 use dfs_common::wire::storage::Mutation;
 use dfs_common::{BlockIndex, ChunkIndex, CutEpoch, CutKind, ErrorCode, Result};
@@ -21,10 +21,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::waiting::{join_all, timeout};
-use super::writer::unexpected_change;
-use crate::mount::Mount;
+use super::writer::{Origin, unexpected_change};
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
+use crate::mount::{Handle, Mount};
 use crate::options::SyncScope;
 
 /// Chunks that are changed in one step.
@@ -58,6 +58,21 @@ impl Mount {
             }
             outcome
         })
+    }
+
+    /// Has the effect of a hole, but takes room.
+    pub(crate) async fn write_zeros(self: &Arc<Self>, handle: &Handle, range: ByteRange) -> Result<()> {
+        let (zeros, end) = (
+            Bytes::from(vec![0; MAX_IO_SIZE_BYTES]),
+            range.end.min(handle.file.inner.lock().length()),
+        );
+        for at in (range.start..end).step_by(zeros.len()) {
+            let part = zeros.slice(..zeros.len().min((end - at) as usize));
+            self.write(handle, (at, &part), Origin::CallAtOffset, self.deadline())
+                .await?;
+        }
+        self.kernel_pages.forget(handle.file.inode, end);
+        self.fsync(&handle.file, SyncScope::All, self.deadline()).await
     }
 
     async fn punch_all(self: &Arc<Self>, file: &Arc<FileState>, caller: Caller, range: ByteRange) -> Result<()> {

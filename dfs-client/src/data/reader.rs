@@ -24,6 +24,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::layers::holes_between;
 use super::truncate::LIVE_WRITER;
 use crate::mount::read_ahead::{Fetched, SEGMENT_AGE, Segment, fetched};
 use crate::mount::reason::Reason;
@@ -332,6 +333,10 @@ impl Mount {
         if runs.iter().map(BlockRun::data_size_bytes).sum::<usize>() < from + part.length {
             // Another mount may have truncated the file since its length was known.
             self.look_for_changes(file, deadline).await;
+            let start = file.layout.block_start(part.chunk.index, BlockIndex(first as u32));
+            let holes = holes_between(&file.layout, part.chunk.index, &runs, start..start + plain.len() as u64);
+            self.fill_holes(file.reading(), &file.layers(), holes, (start, &mut plain), deadline)
+                .await?;
         }
         // The session may have ended while the read waited. A removed file is purged then, and
         // what is missing of it would look like holes.
@@ -421,7 +426,7 @@ impl Mount {
                 .chunks
                 .read(
                     chain,
-                    (reading.inode, chunk),
+                    (reading.inode, reading.snapshot, chunk),
                     (first, blocks),
                     (reading.session, reading.level),
                     &avoid,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockCondition;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, CutEpoch, Error, ErrorCode, Result};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, Error, ErrorCode, Result};
 use dfs_file::acknowledged::{Entry, WrittenRun};
 use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::fate::{Fate, FoundBlock, Touched, fate, merged, touched};
@@ -226,9 +226,16 @@ impl Mount {
         for (at, (version, base)) in (0_u32..).zip(found) {
             let block = BlockIndex(run.first.0 + at);
             let ours = touched.get(&(run.chunk, block)).copied().unwrap_or_default();
+            let length_bytes = base.len();
+            let base = if version == ChunkVersion::NONE {
+                self.block_of_base(file, &file.layers(), (run.chunk, block), deadline)
+                    .await?
+            } else {
+                base
+            };
             let found = FoundBlock {
                 version,
-                length_bytes: base.len(),
+                length_bytes,
                 is_whole: run.is_in(block, &base),
                 uncut_bytes: uncut_bytes(file, uncut_to, run.chunk, block),
             };

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use dfs_common::clone::Layers;
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::{BlockCondition, Mutation};
@@ -82,7 +83,14 @@ impl Mount {
         let mut from = BaseFrom::Memory;
         let mut attempt = 0;
         loop {
-            let (conditions, bases) = self.merge_bases(file, chain, &mut run, from, deadline).await?;
+            let layers = file.layers();
+            let (conditions, bases) = self
+                .merge_bases(file, chain, &mut run, (from, &layers), deadline)
+                .await?;
+            // No condition on a block would notice that a cut has trimmed them.
+            if file.layers() != layers {
+                continue;
+            }
             let mut cut = file.inner.lock().cut();
             if cut.is_cutting() {
                 return Err(Reason::Truncating(file.inode).into());
@@ -185,7 +193,7 @@ impl Mount {
         file: &FileState,
         chain: ChainId,
         run: &mut PlannedRun,
-        from: BaseFrom,
+        (from, layers): (BaseFrom, &Layers),
         deadline: Instant,
     ) -> Result<(Vec<BlockCondition>, Vec<Vec<u8>>)> {
         let chunk = ChunkId::new(file.data, run.chunk);
@@ -196,7 +204,14 @@ impl Mount {
             let (version, base) = self.base_of(file, chain, chunk, block, from, deadline).await?;
             self.check_within(file, (run.chunk, block), base.len(), deadline)
                 .await?;
-            run.merge(block, &base);
+            if version == ChunkVersion::NONE {
+                run.merge(
+                    block,
+                    &self.block_of_base(file, layers, (run.chunk, block), deadline).await?,
+                );
+            } else {
+                run.merge(block, &base);
+            }
             conditions.push(BlockCondition { block, version });
             bases.push(base);
         }

@@ -328,6 +328,7 @@ impl Held {
             | NamespaceOp::SetXattr { inode, .. }
             | NamespaceOp::RemoveXattr { inode, .. }
             | NamespaceOp::SetAccess { inode, .. }
+            | NamespaceOp::Share { inode, .. }
             | NamespaceOp::SetPolicy { inode, .. } => self.drop_inode(*inode),
             NamespaceOp::Restore { id, .. } => self.drop_inode(id.inode),
             NamespaceOp::Create { .. }

@@ -6,7 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::{ChainId, ChunkIndex, DataId, InodeId, Layout, Level, Result, RoutingTable, SessionId, VolumeId};
+use dfs_common::clone::Layers;
+use dfs_common::{
+    ChainId, ChunkIndex, DataId, InodeId, Layout, Level, Result, RoutingTable, SessionId, SnapshotSlot, VolumeId,
+};
 use dfs_crypto::block::BlockCipher;
 use dfs_file::state::FileCore;
 use parking_lot::Mutex;
@@ -14,6 +17,7 @@ use tokio::sync::{MutexGuard, RwLock, Semaphore, watch};
 use tokio::time::Instant;
 
 use super::reason::Reason;
+use crate::chunks::StoredData;
 use crate::lock_table::lockers::Lockers;
 
 /// How long a read at the end of a file waits for writes to it. They may be waiting for a leader.
@@ -33,6 +37,7 @@ pub(crate) enum Cover<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Reading<'a> {
     pub(crate) inode: InodeId,
+    pub(crate) snapshot: Option<SnapshotSlot>,
     pub(crate) cipher: &'a BlockCipher,
     pub(crate) level: Level,
     pub(crate) session: SessionId,
@@ -80,9 +85,24 @@ impl FileState {
             })
     }
 
+    pub(crate) const fn stored(&self) -> StoredData {
+        StoredData::own(self.inode, self.data, self.layout)
+    }
+
+    pub(crate) fn layers(&self) -> Layers {
+        let inner = self.inner.lock();
+        inner
+            .attributes()
+            .file
+            .as_ref()
+            .map(|file| file.layers.clone())
+            .unwrap_or_default()
+    }
+
     pub(crate) fn reading(&self) -> Reading<'_> {
         Reading {
             inode: self.inode,
+            snapshot: self.inode.snapshot(),
             cipher: &self.cipher,
             level: self.read_level,
             session: self.session,

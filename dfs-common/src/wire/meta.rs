@@ -342,6 +342,9 @@ pub enum MetaResponse {
     Feeds(Feeds),
     Usage(UsagePage),
     Snapshots(SnapshotAnswer),
+    /// For a clone: its own capability, and those for its bases.
+    Capabilities(Vec<Capability>),
+    Base(crate::clone::BaseId, super::clones::BaseAge),
 }
 
 impl MetaResponse {

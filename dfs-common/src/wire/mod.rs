@@ -12,9 +12,11 @@ mod awaited;
 pub mod backup;
 pub mod callback;
 mod change;
+pub mod clones;
 mod disk_room;
 pub mod feed;
-mod file_key;
+mod file_attributes;
+pub(crate) mod file_key;
 pub mod health;
 pub mod hold;
 mod keep_alive;
@@ -45,7 +47,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 32;
+pub const PROTOCOL_VERSION: u32 = 33;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

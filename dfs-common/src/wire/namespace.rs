@@ -4,18 +4,18 @@ pub use super::write_commit::WriteCommit;
 use serde::{Deserialize, Serialize};
 
 pub use super::access::{AccessAnswer, AccessExplained, SetAccess};
+use super::clones::Share;
+pub use super::file_attributes::FileAttributes;
 pub use super::file_key::{NewData, NewKey, WrappedKey};
 use crate::access::{PrincipalName, Rights};
-use crate::cut::{CutEpoch, CutKind, LastCuts};
+use crate::cut::{CutEpoch, CutKind};
 
-use crate::id::{DataId, HoldEpoch, InodeId};
-use crate::layout::Layout;
+use crate::id::{HoldEpoch, InodeId};
 use crate::lock::{FileLock, LockOwner, LockRange, LockTable};
 use crate::name::ValidName;
 use crate::policy::{Policy, PolicyChange};
 use crate::time::Timestamp;
 use crate::trash::TrashId;
-use crate::version::VersionVector;
 use crate::volume::VolumeId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -57,19 +57,6 @@ pub struct Attributes {
     pub volume: VolumeId,
     /// What the asking user may do with the inode. `None`: a host asks, whose kernel checks that.
     pub rights: Option<Rights>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FileAttributes {
-    pub data: DataId,
-    pub layout: Layout,
-    pub key: WrappedKey,
-    pub versions: VersionVector,
-    pub cut: CutEpoch,
-    pub cuts: LastCuts,
-    /// The file may have holes, because it was extended over blocks that were never written. If
-    /// `false`, the space it occupies equals its length.
-    pub sparse: bool,
 }
 
 /// The user on whose behalf the operation runs: owner of what it creates, and subject of the
@@ -296,6 +283,11 @@ pub enum NamespaceOp {
         epoch: HoldEpoch,
         inodes: Vec<InodeId>,
     },
+    /// Makes the file a clone, or extends it as one.
+    Share {
+        inode: InodeId,
+        share: Share,
+    },
 }
 
 impl NamespaceOp {
@@ -351,6 +343,7 @@ impl NamespaceOp {
             | Self::Link { .. }
             | Self::Restore { .. }
             | Self::SetAccess { .. }
+            | Self::Share { .. }
             | Self::SetXattr { .. } => true,
             Self::Unlink { .. }
             | Self::Rmdir { .. }
@@ -389,6 +382,7 @@ impl NamespaceOp {
             | Self::RemoveXattr { .. }
             | Self::SetPolicy { .. }
             | Self::SetAccess { .. }
+            | Self::Share { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
             | Self::ReturnLocks { .. }
@@ -409,6 +403,7 @@ impl NamespaceOp {
             | Self::SetXattr { inode, .. }
             | Self::RemoveXattr { inode, .. }
             | Self::SetAccess { inode, .. }
+            | Self::Share { inode, .. }
             | Self::SetPolicy { inode, .. } => Some(inode),
             Self::Restore { id, .. } => Some(id.inode),
             // Locks are not attributes.
@@ -454,6 +449,7 @@ impl NamespaceOp {
             | Self::RemoveXattr { .. }
             | Self::SetPolicy { .. }
             | Self::SetAccess { .. }
+            | Self::Share { .. }
             | Self::Lock { .. }
             | Self::Unlock { .. }
             | Self::ReturnLocks { .. }

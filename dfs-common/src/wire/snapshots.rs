@@ -12,6 +12,7 @@ use crate::volume::VolumeId;
 
 /// A mount that was told to pause goes on by itself after this time.
 pub const PAUSE_MAX_MS: u64 = 12_000;
+pub const CLONES_LISTED_MAX: usize = 10_000;
 /// Backups that the group keeps track of.
 pub const BACKUPS_MAX: usize = 1_024;
 /// Longest URL or path in a [`BackupStatus`].
@@ -134,6 +135,8 @@ pub enum SnapshotQuery {
     },
     /// The way from the volume's root to an inode in a snapshot.
     Path(InodeId),
+    /// The other files that can decrypt data of this one: its clones, its sources, and theirs.
+    Clones(InodeId),
 }
 
 /// Inodes of the earlier snapshot that may have changed, and the directories above them at both
@@ -161,6 +164,8 @@ pub enum SnapshotAnswer {
     Changes(ChangePage),
     /// `None`: the inode is not in the snapshot, or its place is unknown.
     Path(Option<Vec<Step>>),
+    /// At most [`CLONES_LISTED_MAX`].
+    Clones(Vec<InodeId>),
 }
 
 /// Bytes of one replica that only snapshots have.

@@ -97,6 +97,8 @@ pub enum Update {
     ChangeFeed(FeedChange),
     CreateSnapshots(NewSnapshots, Unpaused),
     ChangeSnapshots(SnapshotChange),
+    // Mounts and users.
+    KeepBase(super::clones::BaseRequest),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dfs_client::{Allocation, Seek, SyncScope};
+use dfs_client::{Allocation, Seek, Sharing, SyncScope};
 use dfs_common::{FileHandleId, InodeId};
 use dfs_metrics::Count;
 use fuser::{Errno, LockOwner, ReplyData, ReplyEmpty, ReplyLseek, ReplyWrite, Request, WriteFlags};
@@ -12,6 +12,9 @@ use crate::operation::Operation;
 use crate::privileges::remove_capability;
 use crate::requests::Subject;
 use crate::transfer::Transfer;
+
+/// The answer has 32 bits, and the next call must begin with a block.
+const SHARED_BYTES_MAX: u64 = (1 << 32) - (1 << 12);
 
 impl Handlers {
     pub(crate) fn read(
@@ -119,6 +122,42 @@ impl Handlers {
                 Count::WrittenBytes.add(u64::from(written));
                 reply.written(written);
             }
+            Err(errno) => reply.error(errno),
+        });
+    }
+
+    /// Shares the range if it can. After EOPNOTSUPP the kernel copies it; after ENOSYS it would never ask again.
+    pub(crate) fn copy_file_range(
+        &self,
+        request: &Request,
+        target: InodeId,
+        handles: (FileHandleId, FileHandleId),
+        (from, to): (u64, u64),
+        length: u64,
+        reply: ReplyWrite,
+    ) {
+        if from != to || self.answers.privileged.contains(target) {
+            return reply.error(Errno::EOPNOTSUPP);
+        }
+        let range = from..from.saturating_add(length.min(SHARED_BYTES_MAX));
+        let (client, caller, file) = (
+            self.client.clone(),
+            self.answers.ids.caller(request),
+            self.answers.kernel.files.get(target),
+        );
+        let work = async move {
+            let shared = client.share(caller, handles, range, Sharing::IfLarge).await;
+            Ok(shared
+                .inspect_err(|error| tracing::info!(inode = target.0, "it is copied, not cloned: {error}"))
+                .unwrap_or(None))
+        };
+        let subject = Subject::changing(request, Operation::CopyFileRange, target);
+        self.requests.serve(subject, work, move |result| match result {
+            Ok(Some(bytes)) => {
+                file.inspect(|file| file.extend(to + bytes));
+                reply.written(bytes as u32);
+            }
+            Ok(None) => reply.error(Errno::EOPNOTSUPP),
             Err(errno) => reply.error(errno),
         });
     }

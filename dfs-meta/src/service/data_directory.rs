@@ -14,7 +14,8 @@ use super::error::StartError;
 const CURRENT: Format<'_> = Format {
     oldest: 14,
     upgrades: &[
-        // 15 to 21 only add commands and rows, which an older program must not meet.
+        // 15 to 22 only add commands and rows, which an older program must not meet.
+        &[],
         &[],
         &[],
         &[],

@@ -11,7 +11,7 @@ use tracing::info;
 
 use super::access::{certificates, tokens, users};
 use super::cluster::{chains, servers};
-use super::files::{conflicts, sessions, snapshots, trash, volumes};
+use super::files::{clones, conflicts, sessions, snapshots, trash, volumes};
 use super::requester::Requester;
 use super::shared::Shared;
 
@@ -60,6 +60,7 @@ pub(super) async fn answer(
         Update::ChangeFeed(change) => return shared.administer(by.once(CommandKind::ChangeFeed(change)), time).await,
         Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
         Update::CreateSnapshots(new, unpaused) => return snapshots::create(shared, by, new, unpaused).await,
+        Update::KeepBase(request) => return clones::keep_base(shared, by, request, time).await,
         Update::ChangeSnapshots(change) => CommandKind::ChangeSnapshots(change),
     };
     info!(%peer, ?command, "an administrator's command");

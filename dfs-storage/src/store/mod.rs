@@ -483,9 +483,9 @@ impl ChunkStore {
             wanted,
             snapshot,
         } = query;
-        let selection = Selection::of(snapshot, live)?;
+        let selection = Selection::of(data, snapshot, live)?;
         let since = match wanted {
-            RunsWanted::ChangedSince(slot) => Some(live.in_slot(slot)?),
+            RunsWanted::ChangedSince(slot) => Some(live.of_data(data, slot)?),
             RunsWanted::First | RunsWanted::Count => None,
         };
         let index = self.log.index.read();

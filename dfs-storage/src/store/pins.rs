@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::PinMark;
-use dfs_common::{Generation, LiveSnapshots, SnapshotId, VolumeId};
+use dfs_common::{DataId, Generation, LiveSnapshots, SnapshotId, VolumeId};
 
 use super::index::{Entry, Extent, Pin, replace, within};
 use super::types::Selection;
@@ -134,13 +134,16 @@ impl Entry {
         before.zip(self.pins.iter().map(|pin| pin.mark.generation))
     }
 
-    pub(super) fn has_dead_pins(&self, live: &LiveSnapshots) -> bool {
-        self.spans().any(|(after, until)| !live.may_have(after, until))
+    pub(super) fn has_dead_pins(&self, data: DataId, live: &LiveSnapshots) -> bool {
+        self.spans().any(|(after, until)| !live.may_have(data, after, until))
     }
 
     /// Drops the pins that no snapshot belongs to. The pin before takes over what it shows.
-    pub(super) fn unpin(&mut self, live: &LiveSnapshots) {
-        let is_live: Vec<bool> = self.spans().map(|(after, until)| live.may_have(after, until)).collect();
+    pub(super) fn unpin(&mut self, data: DataId, live: &LiveSnapshots) {
+        let is_live: Vec<bool> = self
+            .spans()
+            .map(|(after, until)| live.may_have(data, after, until))
+            .collect();
         for (pin, is_live) in std::mem::take(&mut self.pins).into_iter().zip(is_live) {
             if is_live {
                 self.pins.push(pin);

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::BlockRun;
-use dfs_common::{ChunkId, ChunkVersion, ClusterId, LiveSnapshots, SnapshotId, SnapshotSlot, StorageId, StoreId};
+use dfs_common::{
+    ChunkId, ChunkVersion, ClusterId, DataId, LiveSnapshots, SnapshotId, SnapshotSlot, StorageId, StoreId,
+};
 
 /// Size of a log segment. Large enough that the costs of headers, metadata syncs and file handles
 /// are negligible; small enough that compacting one is a short step.
@@ -163,7 +165,7 @@ pub enum Selection {
 impl Selection {
     /// What a client's request means. `None`: its snapshot is gone.
     #[must_use]
-    pub fn of(snapshot: Option<SnapshotSlot>, live: &LiveSnapshots) -> Option<Self> {
-        snapshot.map_or(Some(Self::Present), |slot| live.in_slot(slot).map(Self::AsOf))
+    pub fn of(data: DataId, snapshot: Option<SnapshotSlot>, live: &LiveSnapshots) -> Option<Self> {
+        snapshot.map_or(Some(Self::Present), |slot| live.of_data(data, slot).map(Self::AsOf))
     }
 }

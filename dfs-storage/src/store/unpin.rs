@@ -44,7 +44,7 @@ impl ChunkStore {
     pub fn unpin(&self, live: &LiveSnapshots, after: Cursor) -> Result<Cursor, StoreError> {
         let mut due = Vec::new();
         let last = self.visit_pinned(after, |chain, chunk, entry| {
-            if entry.has_dead_pins(live) {
+            if entry.has_dead_pins(chunk.data, live) {
                 due.push((chain, chunk));
             }
         });
@@ -58,7 +58,7 @@ impl ChunkStore {
                         },
                         |draft, _, index| {
                             let mut entry = index.get(chunk)?.clone();
-                            entry.unpin(live);
+                            entry.unpin(chunk.data, live);
                             if entry.is_gone() {
                                 entry.health = Health::Sound;
                             }
@@ -100,8 +100,11 @@ impl ChunkStore {
     pub fn snapshot_space(&self, live: &LiveSnapshots, counts: impl Fn(ChainId) -> bool) -> SnapshotSpace {
         let (mut space, mut owners, mut cursor) = (SnapshotSpace::default(), HashMap::new(), None);
         loop {
-            cursor = self.visit_pinned(cursor, |chain, _, entry| {
+            cursor = self.visit_pinned(cursor, |chain, chunk, entry| {
                 for (extent, after, until) in counts(chain).then(|| entry.kept_spans()).into_iter().flatten() {
+                    if live.bases_between(chunk.data, after, until.after).next().is_some() {
+                        continue;
+                    }
                     let two = || live.between(after, until).take(2).collect::<Vec<_>>();
                     let owners = owners.entry((after, until.after, until.volume)).or_insert_with(two);
                     let bytes = extent.run().data_size_bytes() as u64;

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use dfs_common::clone::BaseId;
 use dfs_common::{ChunkId, ChunkVersion, LiveSnapshots, SnapshotId, VolumeId};
+
+use crate::chunks::chunk_id;
+use crate::schedule::CHUNKS;
 
 /// For each generation in which a chunk has changed, the values of its blocks before that.
 pub(crate) type Frozen = Vec<(SnapshotId, Vec<u64>)>;
@@ -29,8 +33,18 @@ impl Snapshots {
                 self.present.push(self.last);
             }
         }
-        let all = self.present.iter().map(|&id| (id, VolumeId::DEFAULT)).collect();
-        self.list = Arc::new(LiveSnapshots::new(self.list.revision + 1, self.last.next(), all));
+        // Every second one is no snapshot of the volume, but a base of clones for each file.
+        let (of_files, of_volume): (Vec<SnapshotId>, Vec<SnapshotId>) =
+            self.present.iter().partition(|id| id.0 % 2 == 0);
+        let bases = of_files.into_iter().flat_map(|snapshot| {
+            (0..CHUNKS).map(move |chunk| BaseId {
+                data: chunk_id(chunk).data,
+                snapshot,
+            })
+        });
+        let all = of_volume.into_iter().map(|id| (id, VolumeId::DEFAULT)).collect();
+        self.list =
+            Arc::new(LiveSnapshots::new(self.list.revision + 1, self.last.next(), all).with_bases(bases.collect()));
     }
 
     /// `None`: the snapshot shows the present blocks, or the version's history is unknown.

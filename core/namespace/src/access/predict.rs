@@ -3,6 +3,7 @@
 
 use dfs_common::access::Reason;
 use dfs_common::actor::Actor;
+use dfs_common::clone::Backing;
 use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceOp, WrappedKey};
 use dfs_common::{ErrorCode, InodeId, LastCuts, Permissions, Rights, TrashId, User, ValidName, VersionVector};
@@ -35,7 +36,7 @@ fn outline(attributes: &Attributes, list: ListGrant) -> InodeRow {
             versions: VersionVector::default(),
             cut: file.cut,
             cuts: LastCuts::default(),
-            sparse: file.sparse,
+            backing: Backing::default(),
         },
         (None, FileKind::Directory) => Body::Directory {
             parent: attributes.inode,

@@ -1,5 +1,6 @@
 //! Creates inodes: regular files, directories, symlinks and special files.
 
+use dfs_common::clone::Backing;
 use dfs_common::inode_rules::{MODE_BITS, check_symlink_target, first_links, inherited_by_directory, new_gid};
 use dfs_common::wire::namespace::NewData;
 use dfs_common::wire::namespace::{FileKind, NamespaceChange, NewKey, NewMode, WrappedKey};
@@ -17,7 +18,7 @@ use crate::store::keys::Slot;
 use crate::transaction::{Transaction, Unnamed};
 
 /// Longest wrapped key that is accepted. Keys of this version have 60 bytes.
-const KEY_MAX_BYTES: usize = 256;
+pub(super) const KEY_MAX_BYTES: usize = 256;
 
 /// What a new inode contains. The body of a regular file depends on the inode's number.
 #[allow(clippy::large_enum_variant, reason = "it is used at once")]
@@ -211,7 +212,7 @@ fn regular<S: Rows + ?Sized>(
         versions: VersionVector::default(),
         cut: CutEpoch::NONE,
         cuts: LastCuts::default(),
-        sparse: false,
+        backing: Backing::default(),
     })
 }
 

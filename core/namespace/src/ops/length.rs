@@ -5,6 +5,7 @@
 //! written in that epoch, or at the end of a cut, which has removed whatever its chunks had beyond
 //! its end.
 
+use dfs_common::clone::Holes;
 use dfs_common::inode_rules::{drops_privileges, is_stale, length_limit_bytes, without_privileges};
 use dfs_common::wire::namespace::{NamespaceChange, WriteCommit};
 use dfs_common::{ActorId, CutEpoch, CutKind, ErrorCode, InodeId, LastCuts, Timestamp, VolumeId};
@@ -40,6 +41,12 @@ pub(crate) fn begin_cut<S: Rows + ?Sized>(
     // Recorded even if the file does not become shorter: somebody may have written beyond its end
     // and not reported that yet.
     cuts.note(*cut, kind, before_bytes);
+    if let Body::Regular { backing, .. } = &mut row.body {
+        backing.layers.cut(kind);
+        if backing.layers.has_too_many_ranges() {
+            return Err(Refusal::Fragmented(inode).into());
+        }
+    }
     match kind {
         CutKind::Truncation { length_bytes: 0 } => note_holes(&mut row, Holes::None),
         CutKind::Hole { .. } => note_holes(&mut row, Holes::Possible),
@@ -154,7 +161,7 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
 }
 
 /// Clears setuid, setgid and the capability. A mount may not know yet that the file has them.
-fn clear_privileges<S: Rows + ?Sized>(
+pub(super) fn clear_privileges<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     inode: InodeId,
     row: &mut InodeRow,
@@ -181,7 +188,7 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
         length_bytes,
         layout,
         versions,
-        sparse,
+        backing,
         ..
     } = &mut row.body
     {
@@ -189,7 +196,7 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
         if length > *length_bytes {
             *length_bytes = length;
             // Nobody knows any more whether the writer left holes.
-            *sparse = true;
+            backing.holes = Holes::Possible;
             versions.bump(ActorId(found.hold.session.0));
             // The mtime stays: it is at most a second older than the last write, since writers
             // report it that often.
@@ -200,16 +207,9 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
     Ok(())
 }
 
-/// Whether a file may have ranges that were never written.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Holes {
-    None,
-    Possible,
-}
-
-fn note_holes(row: &mut InodeRow, holes: Holes) {
-    if let Body::Regular { sparse, .. } = &mut row.body {
-        *sparse = holes == Holes::Possible;
+pub(super) const fn note_holes(row: &mut InodeRow, holes: Holes) {
+    if let Body::Regular { backing, .. } = &mut row.body {
+        backing.holes = holes;
     }
 }
 
@@ -226,11 +226,11 @@ fn end_of(inode: InodeId, row: &mut InodeRow) -> OpResult<(&mut u64, &mut CutEpo
     }
 }
 
-fn stale_cut(inode: InodeId, length: u64, cut: CutEpoch) -> OpError {
+pub(super) fn stale_cut(inode: InodeId, length: u64, cut: CutEpoch) -> OpError {
     Refusal::StaleCut { inode, length, cut }.into()
 }
 
-fn write_to<S: Rows + ?Sized>(
+pub(super) fn write_to<S: Rows + ?Sized>(
     tx: &Transaction<'_, '_, S>,
     inode: InodeId,
     row: &mut InodeRow,

@@ -9,6 +9,7 @@ mod length;
 mod link;
 mod lock;
 pub(crate) mod rename;
+mod share;
 pub(crate) mod trash;
 mod unlink;
 mod xattr;
@@ -88,6 +89,7 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
             mtime,
             cut,
         } => length::set_length(tx, *inode, *length_bytes, *mtime, *cut),
+        NamespaceOp::Share { inode, share } => share::share(tx, *inode, share),
         NamespaceOp::CommitWrite { inode, commit } => length::commit_write(tx, *inode, commit),
         NamespaceOp::SetXattr { inode, name, value, .. } if is_acl(name) => acl::set(tx, *inode, name, value),
         NamespaceOp::SetXattr {

@@ -224,6 +224,8 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::ConfirmSnapshots(ids) => self.confirm_snapshots(ids),
             CommandKind::AbandonSnapshots => self.abandon_snapshots(),
             CommandKind::ChangeSnapshots(change) => self.change_snapshots(change, time),
+            CommandKind::KeepBase(new) => self.keep_base(new, time),
+            CommandKind::ReleaseBases(claims) => self.release_bases(claims, time),
             CommandKind::CollectSnapshots => self.collect_snapshots(),
             CommandKind::By { .. } | CommandKind::Once { .. } => {
                 Ok(Outcome::Administered(Err(ErrorCode::BadMessage.into())))

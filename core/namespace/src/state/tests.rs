@@ -2,6 +2,7 @@
 
 mod access;
 mod audit;
+mod clones;
 mod conditions;
 mod conflicts;
 mod costs;

@@ -1,11 +1,12 @@
 //! The users of the cluster, and their sessions.
 
-use dfs_common::access::FIRST_USER;
+use dfs_common::access::{DataPlace, FIRST_USER};
 use dfs_common::actor::Actor;
+use dfs_common::clone::Layer;
 use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{AccessAnswer, NamespaceAnswer, NamespaceRead};
 use dfs_common::{
-    AccessEpoch, AccessKey, Capability, InodeId, NodeName, PrincipalName, SessionId, Timestamp, User, UserId,
+    AccessEpoch, AccessKey, Capability, CutEpoch, InodeId, NodeName, PrincipalName, SessionId, Timestamp, User, UserId,
 };
 
 use super::machine::State;
@@ -16,7 +17,7 @@ use super::tokens::{actor, drop_expired};
 use crate::access::{Checker, data_rights, explain, governing};
 use crate::name_hash::NameHash;
 use crate::obstacle::{Obstacle, OpError, OpResult, answer_or_obstacle};
-use crate::rows::{Counters, SecretRow};
+use crate::rows::{Counters, InodeRow, SecretRow};
 use crate::store::{self, Overlay, Rows, Store, StoreError, keys};
 use crate::transaction::need_inode;
 
@@ -164,6 +165,38 @@ impl<S: Store> State<S> {
             let is_standby = cache.snapshots.protection.standby.is_some();
             Ok(key.grant(id, session, data, (allowed.0, allowed.1 && !is_standby)))
         })())
+    }
+
+    /// For the bases of a file whose own capability is this one.
+    pub fn base_capabilities(
+        &self,
+        user: UserId,
+        inode: InodeId,
+        own: &Capability,
+    ) -> Result<Vec<Capability>, StoreError> {
+        let row = self.row_of(inode)?;
+        let layers = row
+            .as_ref()
+            .and_then(InodeRow::layers)
+            .filter(|layers| !layers.is_empty());
+        let Some(layers) = layers else { return Ok(Vec::new()) };
+        let cache = self.cache.read();
+        // In the epoch of the check, so that a loss of rights since then ends them too.
+        let key = access_key(&self.store, &cache.counters)?.map(|key| AccessKey {
+            epoch: own.epoch,
+            ..key
+        });
+        let grant = |(layer, _): (&Layer, _)| {
+            let place = DataPlace {
+                data: layer.base.data,
+                cut: CutEpoch::NONE,
+                table: layer.layout.table,
+                volume: own.volume,
+                snapshot: Some(layer.base.snapshot.slot()),
+            };
+            Some(key?.grant(user, own.session, place, (true, false)))
+        };
+        Ok(layers.visible().filter_map(grant).collect())
     }
 
     /// Whether a user's session may make this change now. Everything is checked again when it is

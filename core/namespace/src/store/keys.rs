@@ -29,6 +29,8 @@
 //! | `Z` snapshot(8) | a snapshot |
 //! | `S` volume(4) key snapshot(4) | the row with that key as the snapshot has it, if any |
 //! | `U` snapshot(4) key | empty: there is such a saved row |
+//! | `B` data(16) snapshot(4) | a base: the source of clones as it was then |
+//! | `C` data(16) snapshot(4) inode(8) | that file may show the base |
 //! | `P` directory(8) record(8) | where the directory was until that record, and its row |
 //! | `Q` segment(8) record(8) directory(8) | empty: that row goes with this segment of the trail |
 //! | `R` kind(1) number(8) | one of its chains, tables, nodes or locations |
@@ -68,6 +70,7 @@
 //!
 //! No key contains a name or data, since keys are on the disk in plaintext.
 
+use dfs_common::clone::BaseId;
 use dfs_common::conflict::ConflictId;
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{
@@ -456,6 +459,38 @@ pub fn saved_mark(id: SnapshotId, key: &[u8]) -> Vec<u8> {
 /// The original key in a mark.
 pub fn marked_key(mark: &[u8]) -> &[u8] {
     mark.get(5..).unwrap_or_default()
+}
+
+/// Sorts like the id.
+pub fn base(id: BaseId) -> Vec<u8> {
+    [
+        &pair(b'B', id.data.origin.0, id.data.number)[..],
+        &id.snapshot.0.to_be_bytes(),
+    ]
+    .concat()
+}
+
+pub fn clone(base: BaseId, inode: InodeId) -> Vec<u8> {
+    [&b"C"[..], &self::base(base)[1..], &inode.0.to_be_bytes()].concat()
+}
+
+/// The base in its own key, or in that of a clone.
+pub fn base_of(key: &[u8]) -> Option<BaseId> {
+    let data = DataId {
+        origin: SessionId(first_id(key)?),
+        number: second_id(key)?,
+    };
+    Some(BaseId {
+        data,
+        snapshot: SnapshotId(u32::from_be_bytes(key.get(17..21)?.try_into().ok()?)),
+    })
+}
+
+pub fn clone_of(key: &[u8]) -> Option<(BaseId, InodeId)> {
+    Some((
+        base_of(key)?,
+        InodeId(u64::from_be_bytes(key.get(21..)?.try_into().ok()?)),
+    ))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Creates files, directories and symlinks in held directories.
 
+use dfs_common::clone::Layers;
 use dfs_common::inode_rules::{
     MODE_BITS, check_symlink_target, first_links, has_room_for_link, inherited_by_directory, new_gid,
 };
@@ -48,6 +49,7 @@ impl Held {
                 cut: CutEpoch::NONE,
                 cuts: LastCuts::default(),
                 sparse: false,
+                layers: Layers::default(),
             })
         })
     }

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use dfs_common::clone::BaseId;
+use dfs_common::wire::clones::{BaseAge, BaseRequest};
 use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Update};
 use dfs_common::wire::namespace::Attributes;
@@ -13,15 +15,19 @@ use tokio::time::Instant;
 use super::Session;
 use crate::leader::unexpected;
 
+/// The leader may wait this long for a storage node that has died.
+const NODES_TOLD: Duration = Duration::from_secs(3);
+
 impl Session {
-    /// A capability for the data of a file. Only the mounts of users need them.
-    pub(crate) async fn capability(&self, inode: InodeId, deadline: Instant) -> Result<Capability> {
+    /// The capabilities for the data of a file and of its bases. Only the mounts of users need them.
+    pub(crate) async fn capabilities(&self, inode: InodeId, deadline: Instant) -> Result<Vec<Capability>> {
         self.make_known(&[inode], deadline).await?;
         let session = self.id();
         let request = MetaRequest::Capability { session, inode };
         let what = || format!("capability for inode {inode}");
         match self.leader.ask(&request, deadline, Duration::ZERO, &what).await? {
-            MetaResponse::Capability(capability) => Ok(capability),
+            MetaResponse::Capability(capability) => Ok(vec![capability]),
+            MetaResponse::Capabilities(all) => Ok(all),
             _ => Err(unexpected("a request for a capability")),
         }
     }
@@ -98,6 +104,19 @@ impl Session {
         match self.ask_leader(&request, deadline, Duration::ZERO, &what).await? {
             MetaResponse::Allowed(bytes) => Ok(bytes),
             _ => Err(unexpected("a request for room in a volume")),
+        }
+    }
+
+    /// Returns when every storage node keeps the data of the source.
+    pub(crate) async fn keep_base(&self, request: BaseRequest, deadline: Instant) -> Result<(BaseId, BaseAge)> {
+        self.ahead.wait_reported(deadline).await?;
+        let what = || format!("a clone of inode {}", request.source);
+        match self
+            .ask_leader(&Update::KeepBase(request).once(), deadline, NODES_TOLD, &what)
+            .await?
+        {
+            MetaResponse::Base(base, age) => Ok((base, age)),
+            _ => Err(unexpected("a request for a clone")),
         }
     }
 }

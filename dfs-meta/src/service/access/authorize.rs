@@ -126,7 +126,7 @@ fn audience_of_update(peer: NodeName, update: &Update) -> (&'static str, bool, &
     match update {
         Update::OpenSession { token: None, .. } => for_mounts("open a session"),
         Update::OpenSession { token: Some(_), .. } => for_users("open a session"),
-        Update::Allow(_) => for_mounts("write to files"),
+        Update::Allow(_) | Update::KeepBase(_) => for_mounts("write to files"),
         Update::IssueToken { .. } | Update::RevokeToken(_) => for_users("use tokens"),
         Update::ResolveConflict { .. } => for_hosts("list and resolve conflicts"),
         Update::EmptyTrash(_) => for_hosts("empty the trash"),

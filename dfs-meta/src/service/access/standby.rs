@@ -34,7 +34,10 @@ pub(crate) fn check(shared: &Shared, peer: NodeName, request: &MetaRequest) -> R
         ),
         MetaRequest::WriteLease(request) => !request.wanted.is_empty(),
         MetaRequest::Changes(_) | MetaRequest::Hold(_) => true,
-        MetaRequest::Update(once) => matches!(once.what, Update::EmptyTrash(_) | Update::ResolveConflict { .. }),
+        MetaRequest::Update(once) => matches!(
+            once.what,
+            Update::KeepBase(_) | Update::EmptyTrash(_) | Update::ResolveConflict { .. }
+        ),
         _ => false,
     };
     if changes && is_read_only(shared, peer) {

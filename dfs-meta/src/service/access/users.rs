@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::callback::CallbackKind;
+use dfs_common::wire::clones::BaseRequest;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Once, Update};
 use dfs_common::{Capability, ErrorCode, Hold, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
@@ -57,7 +58,7 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         | MetaRequest::Reserve { session, .. }
         | MetaRequest::Running { session, .. }
         | MetaRequest::Update(Once {
-            what: Update::Allow(AllowanceRequest { session, .. }),
+            what: Update::Allow(AllowanceRequest { session, .. }) | Update::KeepBase(BaseRequest { session, .. }),
             ..
         })
         | MetaRequest::Trash { session, .. }
@@ -121,6 +122,13 @@ pub(crate) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRe
                 CallbackKind::FinishCloses => |it| it.read || it.write,
             };
             need(shared, session, &[call.inode], may, until).await
+        }
+        MetaRequest::Update(Once {
+            what: Update::KeepBase(request),
+            ..
+        }) => {
+            need(shared, session, &[request.source], |it| it.read, until).await?;
+            need(shared, session, &[request.target], |it| it.write, until).await
         }
         // Otherwise anybody could reserve the room of every volume.
         MetaRequest::Update(Once {
@@ -202,7 +210,15 @@ pub(crate) async fn capability(
         },
     )
     .await?;
-    Ok(MetaResponse::Capability(capability))
+    let mut all = match UserId::of(asker) {
+        Some(user) => shared.state.base_capabilities(user, inode, &capability)?,
+        None => Vec::new(),
+    };
+    if all.is_empty() {
+        return Ok(MetaResponse::Capability(capability));
+    }
+    all.push(capability);
+    Ok(MetaResponse::Capabilities(all))
 }
 
 /// Only a user who has got a hold may write to files that the group does not know yet.

@@ -1,5 +1,6 @@
 //! Requests about sessions, names, volumes, the trash and conflicts.
 
+pub(crate) mod clones;
 pub(crate) mod conflicts;
 pub(crate) mod events;
 pub(crate) mod namespace;

@@ -181,7 +181,7 @@ impl Shared {
     }
 
     /// Returns when every node that may serve clients knows the present snapshots.
-    async fn tell_nodes(&self, until: Instant) -> Result<()> {
+    pub(super) async fn tell_nodes(&self, until: Instant) -> Result<()> {
         let (mut calls, routing) = (JoinSet::new(), Arc::clone(&self.routing.borrow()));
         for (node, address) in routing
             .nodes

@@ -1,13 +1,14 @@
-//! Follows the schedules of snapshots, and drops the rows of removed ones.
+//! Follows the schedules of snapshots, drops the rows of removed ones, and releases the bases that no clone shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::clone::BaseId;
 use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::meta::SESSION_LEASE_MS;
 use dfs_common::wire::snapshots::{NewSnapshots, Schedule, SnapshotChange, Unpaused};
-use dfs_common::{ErrorCode, Result, Snapshot, SnapshotName, VolumeId};
+use dfs_common::{ErrorCode, InodeId, Result, Snapshot, SnapshotName, VolumeId};
 use dfs_namespace::command::CommandKind;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -30,6 +31,8 @@ const SHARE: u32 = 4;
 pub(in crate::service) struct Snapshots {
     /// The first and the last failure of each volume since its last snapshot.
     failures: BTreeMap<VolumeId, (Instant, Instant)>,
+    /// The search for unused bases goes on after this claim.
+    searched: Option<(BaseId, InodeId)>,
 }
 
 impl Task for Snapshots {
@@ -42,7 +45,11 @@ impl Task for Snapshots {
                 if !shared.leads() {
                     continue;
                 }
-                for outcome in [self.follow_schedules(&shared).await, collect(&shared).await] {
+                for outcome in [
+                    self.follow_schedules(&shared).await,
+                    collect(&shared).await,
+                    self.release_bases(&shared).await,
+                ] {
                     if let Some(error) = outcome.err().filter(|error| error.code != ErrorCode::NotLeader) {
                         warn!(%error, "the upkeep of snapshots is tried again");
                     }
@@ -70,6 +77,23 @@ async fn collect(shared: &Shared) -> Result<()> {
 }
 
 impl Snapshots {
+    async fn release_bases(&mut self, shared: &Shared) -> Result<()> {
+        let until = Instant::now() + EVERY;
+        while shared.state.has_bases() && Instant::now() < until {
+            let (after, now) = (self.searched, shared.clock.command_time());
+            let (unused, next) = shared.blocking(move |state| state.unused_claims(after, now)).await?;
+            self.searched = next;
+            // One page a period, unless there is something to do.
+            if unused.is_empty() {
+                break;
+            }
+            shared
+                .propose(CommandKind::ReleaseBases(unused), PROPOSE_DEADLINE)
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn follow_schedules(&mut self, shared: &Shared) -> Result<()> {
         let schedules = shared.state.protection().schedules;
         self.failures.retain(|volume, _| schedules.contains_key(volume));

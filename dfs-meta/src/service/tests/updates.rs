@@ -3,6 +3,7 @@
 use dfs_common::conflict::{ConflictId, Resolution};
 use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::audit::AuditSettings;
+use dfs_common::wire::clones::{BaseAge, BaseRequest};
 use dfs_common::wire::keys::KeyEvent;
 use dfs_common::wire::meta::{AllowanceRequest, NodeAction, Update};
 use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange, Unpaused};
@@ -39,6 +40,7 @@ const fn kind(update: &Update) -> usize {
         Update::ChangeFeed(_) => 18,
         Update::CreateSnapshots(..) => 19,
         Update::ChangeSnapshots(_) => 20,
+        Update::KeepBase(_) => 21,
     }
 }
 
@@ -150,6 +152,26 @@ impl Sent<'_> {
         }
     }
 
+    async fn base(&mut self, session: SessionId) {
+        let create = dfs_namespace::testing::create_op(InodeId::ROOT, "f");
+        let NamespaceChange::Entry { attributes, .. } = self.world.change(session, 2, create).await else {
+            panic!("no file")
+        };
+        let (source, target) = (attributes.inode, attributes.inode);
+        let kept = self
+            .send(
+                CLIENT,
+                Update::KeepBase(BaseRequest {
+                    session,
+                    source,
+                    target,
+                    age: BaseAge::New,
+                }),
+            )
+            .await;
+        assert!(matches!(kept, MetaResponse::Base(..)), "{kept:?}");
+    }
+
     async fn users(&mut self, inode: InodeId) {
         let user = User {
             name: "alice".parse().unwrap(),
@@ -229,6 +251,7 @@ async fn copies_of_every_update_change_nothing_more() {
         Box::pin(sent.settings(inode)).await;
         Box::pin(sent.users(inode)).await;
         Box::pin(sent.snapshots()).await;
+        Box::pin(sent.base(session)).await;
         let (volume, owner) = (VolumeId(1), Owner { uid: 0, gid: 0 });
         sent.send(
             CLIENT,
@@ -266,7 +289,7 @@ async fn copies_of_every_update_change_nothing_more() {
         sent.done(Update::Revoke(CLIENT)).await;
         // As if the host had joined again.
         sent.send(CLIENT, open()).await;
-        assert_eq!(sent.kinds, (0..21).collect());
+        assert_eq!(sent.kinds, (0..22).collect());
 
         sent.repeat_all().await;
     };

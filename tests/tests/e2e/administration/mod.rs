@@ -2,6 +2,7 @@
 
 mod backups;
 mod backups_at_length;
+mod clones;
 mod codes;
 mod feed;
 mod key_servers;

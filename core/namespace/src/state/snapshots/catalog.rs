@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use dfs_common::clone::BaseId;
 use dfs_common::wire::snapshots::Protection;
 use dfs_common::{InodeId, LiveSnapshots, Snapshot, SnapshotId, SnapshotSlot, VolumeId};
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,7 @@ pub(in crate::state) struct Catalog {
     head: Head,
     rows: BTreeMap<SnapshotId, SnapshotRow>,
     by_volume: BTreeSet<(VolumeId, SnapshotId)>,
+    pub(super) bases: BTreeSet<BaseId>,
     pub(in crate::state) protection: Protection,
     pub(in crate::state) live: Arc<LiveSnapshots>,
 }
@@ -51,6 +53,10 @@ impl Catalog {
             catalog.insert(store::decode(&key, &value)?);
             Ok(())
         })?;
+        for_each_row(rows, (b"B".to_vec(), b"C".to_vec()), PAGE_ROWS, |(key, _)| {
+            catalog.bases.extend(keys::base_of(&key));
+            Ok(())
+        })?;
         Ok(catalog.with_live_list())
     }
 
@@ -58,7 +64,9 @@ impl Catalog {
     pub(in crate::state) fn with_live_list(mut self) -> Self {
         let live = self.rows.values().filter(|row| row.phase != Phase::Removed);
         let live = live.map(|row| (row.snapshot.id, row.snapshot.volume)).collect();
-        self.live = Arc::new(LiveSnapshots::new(self.head.revision, self.head.last.next(), live));
+        self.live = Arc::new(
+            LiveSnapshots::new(self.head.revision, self.head.last.next(), live).with_bases(self.bases.clone()),
+        );
         self
     }
 
@@ -72,11 +80,21 @@ impl Catalog {
         rows: &mut Overlay<'_, S>,
         row: SnapshotRow,
     ) -> Result<(), StoreError> {
-        self.head.last = self.head.last.max(row.snapshot.id);
-        self.head.revision += 1;
-        rows.put(keys::SNAPSHOT_HEAD.to_vec(), store::encode(&self.head)?);
+        self.revise(rows, row.snapshot.id)?;
         rows.put(keys::snapshot(row.snapshot.id), store::encode(&row)?);
         self.insert(row);
+        Ok(())
+    }
+
+    /// Storage nodes must hear that this snapshot or base has begun or ended.
+    pub(super) fn revise<S: Rows + ?Sized>(
+        &mut self,
+        rows: &mut Overlay<'_, S>,
+        id: SnapshotId,
+    ) -> Result<(), StoreError> {
+        self.head.last = self.head.last.max(id);
+        self.head.revision += 1;
+        rows.put(keys::SNAPSHOT_HEAD.to_vec(), store::encode(&self.head)?);
         Ok(())
     }
 
@@ -89,7 +107,8 @@ impl Catalog {
     /// The next number whose slot is free. There are far more slots than snapshots.
     pub(super) fn next_id(&self) -> SnapshotId {
         let mut id = self.head.last.next();
-        while id.slot() == SnapshotSlot::LIST || id.slot().candidates(id).any(|other| self.rows.contains_key(&other)) {
+        let exists = |id| self.rows.contains_key(&id) || self.bases.iter().any(|base| base.snapshot == id);
+        while id.slot() == SnapshotSlot::LIST || id.slot().candidates(id).any(exists) {
             id = id.next();
         }
         id

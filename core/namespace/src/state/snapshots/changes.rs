@@ -85,6 +85,7 @@ impl<S: Store> State<S> {
             SnapshotQuery::Changes { from, to, ref cursor } => {
                 self.changes((from, to), cursor.as_ref()).map(SnapshotAnswer::Changes)
             }
+            SnapshotQuery::Clones(inode) => self.clones_of(inode).map(SnapshotAnswer::Clones),
             SnapshotQuery::Path(inode) => self.steps_to(inode).map(SnapshotAnswer::Path),
         };
         answer_or_obstacle(answer).unwrap_or_else(|_| Err(ErrorCode::Overloaded.into()))

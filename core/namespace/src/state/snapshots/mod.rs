@@ -4,6 +4,7 @@
 //! So a snapshot has the first value that was saved for it or for a later one, and else the
 //! present one. Inodes that were numbered after a snapshot need nothing saved.
 
+mod bases;
 pub(super) mod catalog;
 mod changes;
 mod commands;

@@ -15,7 +15,7 @@ use crate::testing::{Bench, name};
 /// Each path with its inode and a description.
 type Tree = BTreeMap<String, (InodeId, String)>;
 
-fn take(bench: &mut Bench) -> Snapshot {
+pub(super) fn take(bench: &mut Bench) -> Snapshot {
     let new = NewSnapshots {
         volumes: vec![VolumeId::DEFAULT],
         name: bench.clock.to_string().parse().unwrap(),
@@ -29,7 +29,7 @@ fn take(bench: &mut Bench) -> Snapshot {
     begun.remove(0)
 }
 
-fn change(bench: &mut Bench, change: SnapshotChange) -> Result<(), ErrorCode> {
+pub(super) fn change(bench: &mut Bench, change: SnapshotChange) -> Result<(), ErrorCode> {
     match bench.submit(CommandKind::ChangeSnapshots(change)) {
         Outcome::Administered(done) => done.map_err(|error| error.code),
         other => panic!("{other:?}"),

@@ -1,0 +1,203 @@
+//! Keeps the bases of clones, and releases those that no file shows any more.
+//!
+//! A file gets a *claim* on each base before it shows it. Truncations, purges and the removal of
+//! snapshots leave claims alone; the leader looks for those that nothing needs.
+//!
+//! Invariant: a base exists as long as a row of an inode or a saved row names it.
+
+use std::collections::BTreeSet;
+
+use dfs_common::clone::{BASES_MAX, BaseId, LAYERS_MAX};
+use dfs_common::id::SnapshotId;
+use dfs_common::wire::clones::BaseAge;
+use dfs_common::wire::snapshots::CLONES_LISTED_MAX;
+use dfs_common::{DataId, InodeId, Timestamp};
+
+use super::catalog::Phase;
+use super::saved::versions_of;
+use crate::command::{NewBase, Outcome};
+use crate::data_ids;
+use crate::obstacle::{OpError, OpResult};
+use crate::refusal::Refusal;
+use crate::rows::{BaseRow, CloneRow, InodeRow};
+use crate::state::applier::Applier;
+use crate::state::machine::State;
+use crate::store::{self, Rows, Store, StoreError, keys};
+
+/// A new claim stays this long for the change that makes the clone. A later one is refused.
+const CLAIM_NANOS: i64 = 5_000_000_000;
+/// Claims that one search reads.
+const SEARCHED_CLAIMS: usize = 256;
+
+type Claim = (BaseId, InodeId);
+
+/// The last bases go to the files for which they save most: each quarter of the list after the
+/// first needs sources that are sixteen times as long, from 16 MiB on.
+const fn shortest_source(bases: usize) -> u64 {
+    match bases / (BASES_MAX / 4) {
+        0 => 0,
+        quarter @ 1..4 => 1 << (20 + 4 * quarter),
+        _ => u64::MAX,
+    }
+}
+
+fn all_of(data: DataId) -> [BaseId; 2] {
+    [0, u32::MAX].map(|id| BaseId {
+        data,
+        snapshot: SnapshotId(id),
+    })
+}
+
+/// Whether the file shows the base, now or in a snapshot.
+fn is_shown<R: Rows + ?Sized>(rows: &R, (base, inode): Claim, claim: CloneRow) -> Result<bool, StoreError> {
+    let shows = |row: &InodeRow| row.layers().is_some_and(|layers| layers.bases().any(|it| it == base));
+    let present = InodeRow::get(rows, inode)?;
+    if present.as_ref().is_some_and(shows) {
+        return Ok(true);
+    }
+    let saved = versions_of(rows, claim.volume, inode..inode.next(), usize::MAX)?;
+    Ok(saved.iter().any(|(.., row)| row.as_ref().is_some_and(shows)))
+}
+
+fn is_unused<R: Rows + ?Sized>(rows: &R, (base, inode): Claim, now: Timestamp) -> Result<bool, StoreError> {
+    let claim: Option<CloneRow> = store::get(rows, &keys::clone(base, inode))?;
+    let old = claim.filter(|claim| now.nanos.abs_diff(claim.since.nanos) > CLAIM_NANOS.unsigned_abs());
+    old.map_or(Ok(false), |claim| Ok(!is_shown(rows, (base, inode), claim)?))
+}
+
+impl<S: Store> Applier<'_, S> {
+    pub(in crate::state) fn keep_base(&mut self, new: &NewBase, now: Timestamp) -> Result<Outcome, StoreError> {
+        match self.claim_base(new, now) {
+            Ok(base) => Ok(Outcome::Base(Ok(base))),
+            Err(OpError::Answer(error)) => Ok(Outcome::Base(Err(error))),
+            Err(OpError::Obstructed(obstacle)) => Ok(Outcome::Obstructed(obstacle)),
+            Err(OpError::Store(error)) => Err(error),
+        }
+    }
+
+    /// The number that the base has or will have.
+    fn choose_base(&self, new: &NewBase) -> OpResult<(SnapshotId, BaseAge)> {
+        if let Some(slot) = new.source.snapshot() {
+            let snapshot = self
+                .snapshots
+                .all(Phase::Complete, SnapshotId(0))
+                .find(|it| it.id.slot() == slot);
+            return Ok((snapshot.ok_or(Refusal::Gone(new.source))?.id, BaseAge::New));
+        }
+        let [first, last] = all_of(new.row.layer.base.data);
+        if let Some(&newest) = self
+            .snapshots
+            .bases
+            .range(first..=last)
+            .next_back()
+            .filter(|_| new.age == BaseAge::Earlier)
+            && store::get::<BaseRow, _>(&self.rows, &keys::base(newest))?.is_some_and(|row| row.stamp == new.row.stamp)
+        {
+            return Ok((newest.snapshot, BaseAge::Earlier));
+        }
+        Ok((self.snapshots.next_id(), BaseAge::New))
+    }
+
+    // The catalog is not rolled back with the rows, so everything is checked first.
+    fn claim_base(&mut self, new: &NewBase, now: Timestamp) -> OpResult<(BaseId, BaseAge)> {
+        let refused = |why| Err(Refusal::NotShared(new.target, why).into());
+        if new.row.below.0.len() >= LAYERS_MAX {
+            return refused("the source is a clone of too many clones");
+        }
+        if !new.row.below.bases().all(|base| self.snapshots.bases.contains(&base)) {
+            return refused("the source has changed");
+        }
+        let ((snapshot, age), mut row) = (self.choose_base(new)?, new.row.clone());
+        row.layer.base.snapshot = snapshot;
+        let id = row.layer.base;
+        if !self.snapshots.bases.contains(&id) {
+            if row.layer.length_bytes < shortest_source(self.snapshots.bases.len()) || snapshot.0 > u32::MAX / 4 {
+                return refused("the cluster keeps too many sources of clones");
+            }
+            self.rows.put(keys::base(id), store::encode(&row)?);
+            self.snapshots.to_mut().bases.insert(id);
+            self.snapshots.to_mut().revise(&mut self.rows, snapshot)?;
+        }
+        let claim = store::encode(&CloneRow {
+            volume: new.volume,
+            since: now,
+        })?;
+        for base in row.below.bases().chain([id]) {
+            self.rows.put(keys::clone(base, new.target), claim.clone());
+        }
+        Ok((id, age))
+    }
+
+    pub(in crate::state) fn release_bases(&mut self, claims: &[Claim], now: Timestamp) -> Result<Outcome, StoreError> {
+        for &(base, inode) in claims {
+            if !is_unused(&self.rows, (base, inode), now)? {
+                continue;
+            }
+            self.rows.delete(keys::clone(base, inode));
+            let [from, to] = [0, u64::MAX].map(|inode| keys::clone(base, InodeId(inode)));
+            if self.rows.scan(&from, &to, 1)?.is_empty() {
+                self.rows.delete(keys::base(base));
+                self.snapshots.to_mut().bases.remove(&base);
+                self.snapshots.to_mut().revise(&mut self.rows, base.snapshot)?;
+            }
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+impl<S: Store> State<S> {
+    pub fn has_bases(&self) -> bool {
+        !self.cache.read().snapshots.bases.is_empty()
+    }
+
+    /// The unused claims in one page, and the claim after which the next page begins.
+    pub fn unused_claims(
+        &self,
+        after: Option<Claim>,
+        now: Timestamp,
+    ) -> Result<(Vec<Claim>, Option<Claim>), StoreError> {
+        let from = after.map_or_else(|| b"C".to_vec(), |(base, inode)| keys::clone(base, inode.next()));
+        let page = self.page(&from, b"D", SEARCHED_CLAIMS)?;
+        let mut unused = Vec::new();
+        for claim in page.iter().filter_map(|(key, _)| keys::clone_of(key)) {
+            let _cache = self.cache.read();
+            unused.extend(is_unused(&self.store, claim, now)?.then_some(claim));
+        }
+        Ok((
+            unused,
+            page.get(SEARCHED_CLAIMS - 1).and_then(|(key, _)| keys::clone_of(key)),
+        ))
+    }
+
+    /// Earlier states of the file count too, since shredding reaches them.
+    pub(super) fn clones_of(&self, inode: InodeId) -> OpResult<Vec<InodeId>> {
+        let (row, inode) = (self.row_of(inode)?.ok_or(Refusal::Gone(inode))?, inode.original());
+        let saved = {
+            let _cache = self.cache.read();
+            versions_of(&self.store, row.volume, inode..inode.next(), usize::MAX)?
+        };
+        let states = saved.iter().filter_map(|(.., row)| row.as_ref()).chain([&row]);
+        let bases = states
+            .filter_map(InodeRow::layers)
+            .flat_map(|layers| layers.bases().map(|base| base.data));
+        let mut found = BTreeSet::new();
+        for data in bases.chain(row.data()).collect::<BTreeSet<_>>() {
+            let [from, to] = all_of(data).map(|base| keys::clone(base, InodeId(0)));
+            for (key, value) in self.page(&from, &to, 2 * CLONES_LISTED_MAX)? {
+                let (_cache, row) = (self.cache.read(), store::decode(&key, &value)?);
+                if let Some(claim) = keys::clone_of(&key)
+                    && is_shown(&self.store, claim, row)?
+                {
+                    found.insert(claim.1);
+                }
+            }
+            let _cache = self.cache.read();
+            found.extend(data_ids::owner(&self.store, data)?);
+        }
+        Ok(found
+            .into_iter()
+            .filter(|&other| other != inode)
+            .take(CLONES_LISTED_MAX)
+            .collect())
+    }
+}
