@@ -240,6 +240,32 @@ groups:
           summary: "Servers are farther apart than dfs supports"
           description: "Elections and failovers may not end. Next: dfs health detail names the link."
 
+  - name: dfs-gateways
+    rules:
+      - alert: DfsGatewayDown
+        # The leader forgets a gateway after ten minutes, so failed scrapes count too.
+        expr: >-
+          max by (cluster) (dfs_gateways_down) > 0
+          or count by (cluster) (up{job="dfs", role="gateway"} == 0)
+        for: 30s
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} S3 gateways are down"
+          description: "Their clients get errors, unless a balancer sends them to another. Next: dfs status, and the gateway's log."
+      - alert: DfsGatewayErrors
+        # Refusals by a rate limit are no failures. A few errors at a quiet gateway wake nobody up.
+        expr: >-
+          sum by (cluster) (rate(dfs_gateway_request_errors_total{error="failed"}[5m]))
+          / sum by (cluster) (rate(dfs_gateway_request_duration_seconds_count[5m])) > 0.01
+          and sum by (cluster) (increase(dfs_gateway_request_errors_total{error="failed"}[5m])) > 10
+        for: 2m
+        labels:
+          severity: page
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the S3 requests get a server error"
+          description: "Next: dfs health detail, and the gateways' logs."
+
   - name: dfs-keys
     rules:
       - alert: DfsKeysUnavailable

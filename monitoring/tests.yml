@@ -280,6 +280,49 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
+  - name: a gateway is killed, is forgotten by the leader, and returns
+    interval: 1m
+    input_series:
+      - series: dfs_gateways_down{cluster="c", node="meta-1"}
+        values: 0x5 1x9 0x15
+      - series: up{job="dfs", cluster="c", node="gateway-1", role="gateway"}
+        values: 1x5 0x19 1x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - labels: '{alertname="DfsGatewayDown"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 22m
+        exp_samples:
+          - labels: '{alertname="DfsGatewayDown"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 29m
+
+  - name: gateways deny requests, and later fail some
+    interval: 1m
+    input_series:
+      - series: dfs_gateway_request_duration_seconds_count{cluster="c", operation="get"}
+        values: 0+1000x30
+      - series: dfs_gateway_request_errors_total{cluster="c", operation="get", error="denied"}
+        values: 0+500x30
+      - series: dfs_gateway_request_errors_total{cluster="c", operation="get", error="failed"}
+        values: 0x10 100+100x9 1000x9
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - labels: '{alertname="DfsGatewayErrors"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 29m
+
   - name: machines
     interval: 1m
     input_series:
