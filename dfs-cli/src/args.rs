@@ -7,6 +7,7 @@ mod compliance;
 mod conflicts;
 mod dev;
 mod feed;
+mod gateway;
 mod health;
 mod import;
 mod keys;
@@ -21,6 +22,7 @@ mod show;
 mod sla;
 mod snapshot;
 mod traces;
+mod txn;
 mod volumes;
 
 use std::net::SocketAddr;
@@ -36,6 +38,7 @@ pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
 pub(crate) use dev::{DataArgs, DevVerb};
 pub(crate) use feed::{DuArgs, FeedRunArgs, FeedVerb, WatchArgs};
+pub(crate) use gateway::{GatewayArgs, NearArgs, S3KeyVerb, S3LimitVerb, S3Verb, WarmArgs, cache_size, domain_name};
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
 pub(crate) use import::{ImportArgs, TiedArgs};
 pub(crate) use keys::{BackupArgs, CustodiansVerb, KeysArgs, KeysVerb, RestoreArgs, ShredArgs};
@@ -55,6 +58,7 @@ pub(crate) use snapshot::{CloneArgs, InventoryArgs, NamedArgs, PatienceArgs, Sna
 pub(crate) use traces::{
     ConsoleArgs, Dimension, Level as LogLevel, LogsArgs, Order, TopArgs, TraceArgs, TraceVerb, WhyArgs,
 };
+pub(crate) use txn::{TxnRunArgs, TxnVerb};
 pub(crate) use volumes::{LimitArgs, QuotaVerb, VolumeArgs, VolumeVerb};
 
 const EXIT_CODES: &str =
@@ -179,6 +183,16 @@ pub(crate) enum Verb {
     Lock(LockVerb),
     /// Make a file that shares the data of another, in an instant
     Clone(CloneArgs),
+    /// Transactions: change several files at one instant, or none of them
+    #[command(subcommand)]
+    Txn(TxnVerb),
+    /// Read files into the disk cache of their mount
+    Warm(WarmArgs),
+    /// Serve directories as S3 buckets
+    Gateway(GatewayArgs),
+    /// Access keys, bearer tokens and rate limits for gateways
+    #[command(subcommand)]
+    S3(S3Verb),
     /// Show the size of a tree, which the metadata group adds up
     Du(DuArgs),
     /// Print creations, finished writes, renames and removals from all mounts as JSON lines
@@ -494,7 +508,7 @@ pub(crate) struct MountArgs {
     pub(crate) foreground: bool,
     /// ro, rw, nodev (default), dev, nosuid (default), suid, exec, noexec, noatime (default),
     /// relatime, sync, dirsync, noacl, allow_other, noallow_other; read=LEVEL, write=LEVEL (ONE,
-    /// QUORUM, ALL) or profile=NAME override every file's policy; token=FILE; wait=TIME for a
+    /// QUORUM, ALL) or profile=NAME override every file's policy; token=FILE; cache=DIR and cache_size=SIZE for a disk cache; rack=NAME and site=NAME to prefer replicas there; wait=TIME for a
     /// cluster that does not answer yet (80s with _netdev or nofail); remount; SELinux contexts
     /// (comma-separated). In fstab, write allow_dev and allow_suid for dev and suid
     #[arg(short = 'o', value_name = "OPTIONS")]

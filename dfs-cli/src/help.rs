@@ -49,6 +49,8 @@ const GROUPS: &[(&str, &[&str])] = &[
             "policy",
             "trash",
             "clone",
+            "txn",
+            "warm",
             "du",
             "watch",
             "feed",
@@ -61,6 +63,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "shred",
         ],
     ),
+    ("S3", &["gateway", "s3"]),
     ("Snapshots and backups", &["snapshot", "backup", "inventory"]),
     (
         "Users and access",

@@ -19,6 +19,7 @@ mod dev;
 mod failure;
 mod feed;
 mod files;
+mod gateway;
 mod help;
 mod import;
 mod init;
@@ -43,6 +44,7 @@ mod server;
 mod sla;
 mod snapshot;
 mod system;
+mod txn;
 
 use dfs_allocator as _;
 
@@ -58,12 +60,13 @@ use crate::server::serve;
 
 fn main() -> std::process::ExitCode {
     // Only the owner may read data, logs and credentials, whatever the shell's umask is.
-    let _ = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
+    system::process::restrict_umask();
     // With huge pages of 2 MiB, a process needs two to four times the memory, and is no faster.
     let _ = nix::sys::prctl::set_thp_disable(true);
     program::run(std::env::args_os(), command)
 }
 
+#[allow(clippy::too_many_lines, reason = "one line for each verb")]
 fn command(cli: &Cli) -> Outcome {
     match &cli.verb {
         Verb::Dev(verb) => dev::run(verb),
@@ -109,6 +112,10 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Lease(verb) => lease::run(verb),
         Verb::Lock(verb) => lock::run(verb),
         Verb::Clone(arguments) => namespace::clone::run(arguments),
+        Verb::Txn(verb) => txn::run(verb),
+        Verb::Warm(arguments) => namespace::warm::run(arguments),
+        Verb::Gateway(arguments) => gateway::serve(arguments, &cli.tracing),
+        Verb::S3(verb) => gateway::manage(verb),
         Verb::Du(arguments) => du::run(arguments),
         Verb::Watch(arguments) => feed::watch(arguments),
         Verb::Feed(verb) => feed::run(verb),

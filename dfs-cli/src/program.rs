@@ -71,6 +71,9 @@ const SERVER_LOG: &str = "info,openraft=off";
 /// that as an error.
 const MOUNT_LOG: &str = "info,fuser::reply=off";
 
+/// s3s logs an error for each request that it refuses, and at lower levels whole requests.
+const GATEWAY_LOG: &str = "info,s3s=off";
+
 fn start_log(cli: &Cli) -> Outcome<()> {
     // A command prints its error as one line itself. Details appear only on request.
     let default = match cli.verb {
@@ -78,6 +81,7 @@ fn start_log(cli: &Cli) -> Outcome<()> {
         Verb::Keys(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
         Verb::Storage(_) | Verb::Serve(_) => SERVER_LOG,
         Verb::Mount(ref mount) if mount.foreground => MOUNT_LOG,
+        Verb::Gateway(_) => GATEWAY_LOG,
         _ => "off",
     };
     let log = &cli.log;

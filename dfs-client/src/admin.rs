@@ -4,6 +4,7 @@
 mod audit;
 mod backups;
 mod events;
+mod gateways;
 mod health;
 mod keys;
 mod observe;

@@ -23,10 +23,10 @@ use dfs_common::wire::storage::{
 };
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Layout, Level,
-    RequestId, Result, SequenceNumber, SessionId, SnapshotSlot, StorageId, VolumeId,
+    Location, RequestId, Result, SequenceNumber, SessionId, SnapshotSlot, StorageId, VolumeId,
 };
 use dfs_file::seen::Seen;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
 use crate::meta::Session;
@@ -43,6 +43,17 @@ pub(crate) struct Chunks {
     seen: Mutex<Seen>,
     /// Chains that this mount has ever changed at ONE.
     at_one: Mutex<BTreeSet<ChainId>>,
+    /// Changes of data that have begun, and those that have ended.
+    changes: [AtomicU64; 2],
+    location: RwLock<Location>,
+}
+
+struct Changing<'a>(&'a AtomicU64);
+
+impl Drop for Changing<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_add(1, Ordering::SeqCst);
+    }
 }
 
 /// A member's answer.
@@ -120,6 +131,11 @@ impl Chunks {
             sequence: AtomicU64::new(1),
             seen: Mutex::default(),
             at_one: Mutex::default(),
+            changes: Default::default(),
+            location: RwLock::new(Location {
+                machine: dfs_net::machine::host_name(),
+                ..Location::default()
+            }),
         }
     }
 
@@ -127,10 +143,23 @@ impl Chunks {
         &self.routing
     }
 
-    fn note_level(&self, chain: ChainId, level: Level) {
+    fn begin_change(&self, chain: ChainId, level: Level) -> Changing<'_> {
         if level == Level::One {
             self.at_one.lock().insert(chain);
         }
+        self.changes[0].fetch_add(1, Ordering::SeqCst);
+        Changing(&self.changes[1])
+    }
+
+    /// How many changes of data this mount has made. `None`: one is in progress.
+    pub(crate) fn changes(&self) -> Option<u64> {
+        let ended = self.changes[1].load(Ordering::SeqCst);
+        (self.changes[0].load(Ordering::SeqCst) == ended).then_some(ended)
+    }
+
+    pub(crate) fn set_domains(&self, rack: Option<String>, site: Option<String>) {
+        let mut own = self.location.write();
+        (own.rack, own.site) = (rack, site);
     }
 
     /// Puts what was written at ONE on a second disk. A snapshot could not get it back from a head
@@ -164,7 +193,7 @@ impl Chunks {
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Written> {
-        self.note_level(chain, level);
+        let _changing = self.begin_change(chain, level);
         let id = self.request_id(session, chain);
         let what = || format!("{} inode {inode} chunk {}", doing(mutation), chunk.index);
         let ask = Ask {
@@ -364,7 +393,7 @@ impl Chunks {
         (session, cut, volume): (SessionId, CutEpoch, VolumeId),
         deadline: Instant,
     ) -> Result<Epoch> {
-        self.note_level(chain, level);
+        let _changing = self.begin_change(chain, level);
         let what = || format!("truncate of inode {inode} from chunk {from}");
         let ask = Ask {
             inode,

@@ -28,6 +28,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::data::cached::Cached;
+use crate::disk_cache::DiskCache;
 use crate::kernel::Kernel;
 use crate::leader::{Leader, mismatch};
 use crate::meta::refusals::ReportedUpTo;
@@ -85,7 +87,7 @@ impl std::fmt::Debug for Client {
 }
 
 /// Runs `work` to its end even if the caller goes away.
-async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+pub(crate) async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
     match dfs_tasks::start(trace::follow(work)) {
         Started::Done(outcome) => outcome,
         Started::Waiting(task) => task
@@ -180,5 +182,17 @@ impl Client {
             .await;
         self.shared.network.close().await;
         outcome
+    }
+
+    /// From now on, reads go through this cache. Only the first call counts.
+    pub fn use_cache(&self, cache: Arc<DiskCache>) {
+        self.mount()
+            .cache
+            .get_or_init(|| Cached::new(cache, self.shared.identity.0));
+    }
+
+    /// Says where this machine stands, so that reads prefer replicas near it.
+    pub fn set_domains(&self, rack: Option<String>, site: Option<String>) {
+        self.mount().chunks.set_domains(rack, site);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::{ClusterId, InodeId, Result, Role, UserId};
+use dfs_common::{ClusterId, InodeId, Result, Role, TokenId, UserId};
 use dfs_crypto::nonce::NonceSource;
 use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_net::BoxFuture;
@@ -37,12 +37,17 @@ const KEYS_WAIT: Duration = Duration::from_secs(15);
 
 impl Client {
     /// Opens a session and fetches the routing table.
-    pub async fn connect(mut options: ClientOptions) -> Result<Self> {
+    pub async fn connect(options: ClientOptions) -> Result<Self> {
+        Self::connect_for(options, None).await
+    }
+
+    /// With `visitor`, the session acts as the user whose S3 key or bearer token that is.
+    pub(crate) async fn connect_for(mut options: ClientOptions, visitor: Option<TokenId>) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
         let endpoint = bind(&mut options.config, &options.credentials, options.listen).await?;
         dfs_net::keep_renewed(&endpoint, &options.config.credentials, options.config.key_addresses());
-        Self::connect_by(options, cluster, ClientNetwork::new(endpoint), deadline).await
+        Self::connect_by((options, visitor), cluster, ClientNetwork::new(endpoint), deadline).await
     }
 
     /// Like [`Client::connect`], over a cluster in memory, for tests. Uses neither `listen` nor the
@@ -51,11 +56,11 @@ impl Client {
     pub async fn connect_over(options: ClientOptions, transport: Arc<dyn Transport>) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
-        Self::connect_by(options, cluster, ClientNetwork::over(transport), deadline).await
+        Self::connect_by((options, None), cluster, ClientNetwork::over(transport), deadline).await
     }
 
     fn connect_by(
-        options: ClientOptions,
+        options: (ClientOptions, Option<TokenId>),
         cluster: ClusterId,
         network: ClientNetwork,
         deadline: Instant,
@@ -64,7 +69,7 @@ impl Client {
     }
 
     async fn open_session(
-        options: ClientOptions,
+        (options, visitor): (ClientOptions, Option<TokenId>),
         cluster: ClusterId,
         network: ClientNetwork,
         deadline: Instant,
@@ -78,7 +83,8 @@ impl Client {
         let own = Introduction {
             label: options.label.clone(),
             token: options.token.clone(),
-            user: UserId::of(options.credentials.name()),
+            is_user: visitor.is_some() || UserId::of(options.credentials.name()).is_some(),
+            visitor,
         };
         let service = network.group(Role::Keys, options.config.key_addresses());
         let keys = Keys::new(cluster, options.keyring, service);

@@ -15,7 +15,9 @@ use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{
     Attributes, FileAttributes, FileKind, NamespaceAnswer, NamespaceRead, NewData, NewKey, WrappedKey,
 };
-use dfs_common::{ClusterId, DataId, Error, ErrorCode, InodeId, KeyRevision, Result, RetryClass, SessionId, VolumeId};
+use dfs_common::{
+    ClusterId, DataId, Error, ErrorCode, InodeId, KeyRevision, Result, RetryClass, SessionId, TokenId, VolumeId,
+};
 use dfs_crypto::block::BlockCipher;
 use dfs_crypto::{Keks, KeyBinding, Keyring, Recipient};
 use dfs_net::GroupLeader;
@@ -385,6 +387,14 @@ impl Keys {
         reported.await?;
         self.known.lock().followed = announced;
         Ok(())
+    }
+
+    pub(crate) async fn s3_secret(&self, key: TokenId, deadline: Instant) -> Result<String> {
+        let service = self.service.as_ref().ok_or(Reason::NotConfigured)?;
+        match Box::pin(service.ask(&KeyRequest::S3Secret(key), deadline)).await? {
+            KeyResponse::S3Secret(secret) => Ok(secret.0),
+            _ => Err(Reason::Mismatch.into()),
+        }
     }
 }
 

@@ -58,9 +58,11 @@ pub mod config_file;
 pub mod conflicts;
 mod connect;
 mod data;
+pub mod disk_cache;
 mod earlier;
 mod executing;
 pub mod fs;
+mod gateway;
 mod kernel;
 mod keys;
 mod leader;
@@ -74,6 +76,8 @@ pub mod options;
 mod programs;
 mod refusals;
 mod routing;
+#[doc(hidden)]
+pub mod staged;
 pub mod verify;
 
 pub use admin::AdminClient;
@@ -82,6 +86,8 @@ pub use data::allocate::Allocation;
 pub use data::holes::Seek;
 pub use data::share::Sharing;
 pub use dfs_file::retry;
+#[doc(hidden)]
+pub use dfs_namespace::UPLOADS;
 pub use kernel::{KernelCache, Refresh, Showing};
 pub use keys::Keys;
 pub use lock_table::waiting::LockWait;

@@ -106,6 +106,7 @@ pub(crate) struct Mount {
     pub(crate) programs: Mutex<Programs>,
     pub(crate) pages: OnceLock<Arc<dyn PageCache>>,
     pub(crate) kernel_pages: KernelPages,
+    pub(crate) cache: OnceLock<crate::data::cached::Cached>,
     /// How often this mount has lost its leases or its holds.
     pub(crate) lapses: AtomicU64,
     pub(crate) numbers: AtomicU64,
@@ -244,6 +245,7 @@ impl Mount {
             allowances: Allowances::default(),
             programs: Mutex::default(),
             pages: OnceLock::new(),
+            cache: OnceLock::new(),
             kernel_pages: KernelPages::default(),
             lapses: AtomicU64::new(0),
             numbers: AtomicU64::new(0),

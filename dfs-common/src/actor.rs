@@ -89,6 +89,11 @@ pub struct Scope {
     pub permissions: Permissions,
 }
 
+impl Scope {
+    /// The directory of a token that covers every file, also those whose directory is not known.
+    pub const EVERYWHERE: InodeId = InodeId(0);
+}
+
 impl From<Token> for Scope {
     fn from(token: Token) -> Self {
         Self {

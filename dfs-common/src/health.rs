@@ -75,6 +75,7 @@ codes! {
     SnapshotLate = "SNAPSHOT_LATE",
     BackupOld = "BACKUP_OLD",
     StandbyBehind = "STANDBY_BEHIND",
+    GatewayDown = "GATEWAY_DOWN",
 }
 
 impl fmt::Display for HealthCode {

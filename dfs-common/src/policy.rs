@@ -306,6 +306,9 @@ impl Reason for Refusal<'_> {
     }
 }
 
+/// Reading this attribute tells how many bytes the mount's cache on disk has and may have.
+pub const CACHE_ATTRIBUTE: &str = "user.dfs.cache";
+
 #[cfg(test)]
 mod tests {
     use super::*;

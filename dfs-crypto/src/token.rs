@@ -217,6 +217,15 @@ pub fn inspect(text: &str) -> Result<Claims, TokenError> {
     decoded.map(|decoded| decoded.claims).map_err(malformed)
 }
 
+/// The secret of an S3 key: 240 bits in 40 characters. It is stored nowhere, since every key server
+/// can derive it.
+#[must_use]
+pub fn s3_secret(authority: &CertificateAuthority, key: dfs_common::TokenId) -> String {
+    let root = authority.derive("dfs 2026-12 secrets of S3 keys");
+    // One that began with a dash would be taken for an option.
+    base64_url(&blake3::keyed_hash(&root, &key.0).as_bytes()[..30]).replace('-', "A")
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

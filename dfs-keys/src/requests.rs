@@ -8,10 +8,10 @@ use dfs_common::wire::keys::{
     Envelope, KeyClaim, KeyEvent, KeyRequest, KeyResponse, KeyServerAnswer, KeyServerRequest, KeyServerStatus, KeyUse,
     Master, PublicKey, VolumeKeks,
 };
-use dfs_common::wire::members::{GuestRequest, GuestResponse};
+use dfs_common::wire::members::{Confidential, GuestRequest, GuestResponse};
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::wire::observe::{About, SpanKind};
-use dfs_common::{ErrorCode, KekVersion, MetaId, NodeName, Result, Role, TokenId, VolumeId, codec};
+use dfs_common::{ErrorCode, KekVersion, MetaId, NodeName, Result, Role, TokenId, UserId, VolumeId, codec};
 use dfs_crypto::token::Claims;
 use dfs_crypto::{MasterKey, PeerIdentity};
 use dfs_net::{Incoming, Outgoing, Service, Weight};
@@ -79,6 +79,8 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::Update(_) => (&[Role::Admin], "admit members or change keys"),
         KeyRequest::Backup { .. } | KeyRequest::Backups(_) => (&[Role::Admin], "back up the keys"),
         KeyRequest::Renew(_) => return Ok(()),
+        KeyRequest::S3Secret(_) if UserId::of(peer).is_some() => (&[], "have the secret of an S3 key"),
+        KeyRequest::S3Secret(_) => (&[Role::Client, Role::Admin], "have the secret of an S3 key"),
         KeyRequest::Lend { .. } | KeyRequest::Consensus { .. } => (&[Role::Keys], "act as a key server"),
     };
     roles
@@ -113,6 +115,10 @@ impl KeyService {
             }
             KeyRequest::Observe(question) => Ok(KeyResponse::Observed(dfs_tasks::observe(question))),
             KeyRequest::SignToken(token) => self.sign_token(peer, token).await,
+            KeyRequest::S3Secret(key) => Ok(KeyResponse::S3Secret(Confidential(dfs_crypto::token::s3_secret(
+                &self.authority,
+                key,
+            )))),
             KeyRequest::Renew(key) => self.renew(identity, key).await.map(KeyResponse::Certificate),
             _ if !self.leads() => Err(KeyError::NotLeader.into()),
             KeyRequest::Fetch { claim, purpose, to } => self.fetch(peer, claim, purpose, to).await,

@@ -117,6 +117,18 @@ operations! {
 }
 
 operations! {
+    /// What S3 clients ask of a gateway, until the head of the answer is sent.
+    GatewayOperation {
+        Get = "get", "reading an object or its attributes";
+        Put = "put", "writing or copying an object or a part";
+        Remove = "remove", "removing objects or buckets";
+        List = "list", "listings, and other questions about buckets";
+        Other = "other", "everything else";
+    }
+    GATEWAY = "dfs_gateway_request" by MOUNTS, &[Denied, Failed], "Requests that a gateway answers."
+}
+
+operations! {
     /// What is asked of a metadata server. Requests that wait for news are not included.
     MetadataRequest {
         Read = "read", "lookups, attributes, listings";
@@ -183,6 +195,9 @@ singles! {
         CacheMisses = "dfs_mount_cache_misses", None, Counter, MOUNTS,
             "Lookups and attributes for which it asked a metadata server.";
         SharedBytes = "dfs_mount_shared", Bytes, Counter, MOUNTS, "Bytes that programs have cloned instead of copying them.";
+        DiskCacheHits = "dfs_mount_disk_cache_hits", None, Counter, MOUNTS, "Pieces of files that were read from the cache on the local disk.";
+        DiskCacheMisses = "dfs_mount_disk_cache_misses", None, Counter, MOUNTS, "Pieces that were fetched into it.";
+        GatewayThrottled = "dfs_gateway_throttled", None, Counter, MOUNTS, "Requests that a gateway has refused because of a user's rate limit.";
         ReadAheadHits = "dfs_mount_read_ahead_hits", None, Counter, MOUNTS,
             "Pieces of files that were read ahead when a program asked for them.";
         ReadAheadMisses = "dfs_mount_read_ahead_misses", None, Counter, MOUNTS,
@@ -236,6 +251,8 @@ singles! {
     BackupsOld = "dfs_backups_old", None, Gauge, META, "Backups that are older than they may be, in a standby the restored one. Only at the leader.";
     FeedLagSeconds = "dfs_feed_lag_seconds", None, Gauge, META,
             "The age of the oldest record that a feed of changes has not read. Only at the leader.";
+        Gateways = "dfs_gateways", None, Gauge, META, "Gateways that have reported within ten minutes, and have not stopped. Only at the leader.";
+        GatewaysDown = "dfs_gateways_down", None, Gauge, META, "Those that no longer report. Only at the leader.";
         KeyServers = "dfs_key_servers", None, Gauge, META, "Key servers. Only at the leader.";
         KeyServersDown = "dfs_key_servers_down", None, Gauge, META,
             "Key servers that do not report, or run outside their group. Only at the leader.";
@@ -281,8 +298,15 @@ singles! {
 }
 
 /// Every kind of work that is measured.
-pub(crate) fn works() -> [&'static Work; 5] {
-    [&MOUNT.work, &METADATA.work, &CHAIN.work, &CONSENSUS.work, &DISK.work]
+pub(crate) fn works() -> [&'static Work; 6] {
+    [
+        &MOUNT.work,
+        &GATEWAY.work,
+        &METADATA.work,
+        &CHAIN.work,
+        &CONSENSUS.work,
+        &DISK.work,
+    ]
 }
 
 /// The three metrics of one kind of work: durations, errors, operations in progress.

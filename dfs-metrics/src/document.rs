@@ -108,7 +108,7 @@ pub(crate) fn document() -> String {
         ("Servers", &[Role::Meta, Role::Storage]),
         ("Metadata servers", &[Role::Meta]),
         ("Storage nodes", &[Role::Storage]),
-        ("Mounts", &[Role::Client]),
+        ("Mounts and gateways", &[Role::Client]),
     ];
     for (title, by) in sections {
         let _ = writeln!(text, "\n## {title}\n\n| metric | type | meaning |\n|---|---|---|");

@@ -27,8 +27,8 @@ mod process;
 mod readings;
 
 pub use catalogue::{
-    CHAIN, CONSENSUS, ChainRequest, ConsensusStep, Count, DISK, DiskOperation, METADATA, MOUNT, MetadataRequest,
-    MountOperation, Reading,
+    CHAIN, CONSENSUS, ChainRequest, ConsensusStep, Count, DISK, DiskOperation, GATEWAY, GatewayOperation, METADATA,
+    MOUNT, MetadataRequest, MountOperation, Reading,
 };
 pub use exporter::export;
 pub use failure::is_failure;

@@ -95,6 +95,11 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("dfs-fuse", &["dfs-common", "dfs-metrics", "dfs-tasks", "dfs-client"]),
     ("dfs-backup", &["dfs-common", "dfs-crypto", "dfs-http", "dfs-client"]),
+    ("dfs-gateway", &["dfs-common", "dfs-metrics", "dfs-tasks", "dfs-client"]),
+    (
+        "dfs-payments",
+        &["dfs-common", "dfs-tasks", "dfs-client", "dfs-gateway", "dfs-otlp"],
+    ),
     ("dfs-otlp", &["dfs-common", "dfs-http", "dfs-metrics", "dfs-tasks"]),
     ("dfs-console", &["dfs-common"]),
     (
@@ -120,6 +125,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "dfs-client",
             "dfs-fuse",
             "dfs-backup",
+            "dfs-gateway",
         ],
     ),
 ];

@@ -139,6 +139,21 @@ const ALL: &[Long] = &[
         run: |more| ignored_tests(&with(&["backups_at_length::"], more)),
     },
     Long {
+        name: "transfers",
+        takes: "12 min",
+        what: "transactions of 16 clients while they and servers are killed; or --planted --seconds 20",
+        run: |more| harness("transfers", more),
+    },
+    Long {
+        name: "gateway",
+        takes: "6 min",
+        what: "rclone and restic behind HAProxy, TLS, 10,000 connections, one rate over three gateways, 5 GiB in parts",
+        run: |more| {
+            crate::tools::install_packagers(&["haproxy", "openssl", "rclone", "restic"].map(|name| (name, name)))?;
+            ignored_tests(&with(&["gateway_at_length::"], more))
+        },
+    },
+    Long {
         name: "feed",
         takes: "3 min",
         what: "100,000 events through NATS while leader, exporter and broker are killed; the manual's DuckDB queries",

@@ -35,6 +35,7 @@ pub(crate) fn search_path() -> OsString {
         tools().join("debian/usr/bin"),
         tools().join("debian/usr/sbin"),
         tools().join("deny/bin"),
+        tools().join("s3/bin"),
     ] {
         path.push(":");
         path.push::<PathBuf>(directory);

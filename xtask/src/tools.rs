@@ -10,7 +10,8 @@ use crate::run::{cargo, command, search_path, tools};
 use crate::steps::Lane;
 
 /// A program, and the Debian package that has it.
-const PACKAGES: [(&str, &str); 21] = [
+const PACKAGES: [(&str, &str); 22] = [
+    ("curl", "curl"),
     ("faketime", "faketime"),
     ("fincore", "util-linux-extra"),
     ("fusermount3", "fuse3"),
@@ -45,6 +46,8 @@ const UNPACKED: [(&str, &str); 3] = [
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 
 const PYTHON_LINTERS: &str = "ruff==0.17.8 mypy==2.5.0";
+
+const S3_CLIENTS: &str = "awscli==1.46.3 boto3==1.45.10 s3cmd==2.4.0";
 
 pub(crate) fn is_installed(program: &str) -> bool {
     std::env::split_paths(&search_path()).any(|directory| directory.join(program).is_file())
@@ -129,13 +132,15 @@ pub(crate) fn install_programs(lane: Lane) -> Result<()> {
             install_crate(lane, name, version)?;
         }
     }
-    let python = tools().join("python");
-    if !python.join("bin/mypy").exists() {
-        lane.run(command("python3", "-m venv").arg(&python))?;
-        lane.run(&mut command(
-            python.join("bin/pip"),
-            &format!("install -q --no-compile {PYTHON_LINTERS}"),
-        ))?;
+    for (name, program, packages) in [("python", "mypy", PYTHON_LINTERS), ("s3", "s3cmd", S3_CLIENTS)] {
+        let python = tools().join(name);
+        if !python.join("bin").join(program).exists() {
+            lane.run(command("python3", "-m venv").arg(&python))?;
+            lane.run(&mut command(
+                python.join("bin/pip"),
+                &format!("install -q --no-compile {packages}"),
+            ))?;
+        }
     }
     // Compiling cargo-deny takes minutes, so only a prebuilt one is installed.
     if !is_installed("cargo-deny") && is_installed("micromamba") {

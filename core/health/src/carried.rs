@@ -85,6 +85,7 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::MachineDown
         | C::MachineNameShared
         | C::FeedBehind
+        | C::GatewayDown
         | C::SnapshotLate
         | C::BackupOld
         | C::StandbyBehind

@@ -526,6 +526,16 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "Read its messages, and check the backups of the primary cluster: `dfs backup list URL`.",
         ],
     ),
+    entry(
+        HealthCode::GatewayDown,
+        Health::Degraded,
+        "A gateway does not report",
+        [
+            "Its process was killed, its machine is down, or it cannot reach the metadata leader.",
+            "Its S3 clients get errors, unless a load balancer sends them to another gateway.",
+            "Start it again, or read its log. A gateway that stays away is forgotten after ten minutes.",
+        ],
+    ),
 ];
 
 /// docs/HEALTH.md

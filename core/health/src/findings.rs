@@ -343,6 +343,15 @@ impl Findings {
                 "check its dfs feed run and the receiver, or remove it: dfs feed remove NAME",
             );
         }
+        for gateway in status.gateways.iter().filter(|gateway| gateway.is_down()) {
+            let name = format!("gateway {}", gateway.name);
+            self.add(
+                HealthCode::GatewayDown,
+                &name,
+                format!("{name} does not report"),
+                "start it, or read its log: dfs gateway",
+            );
+        }
         for keeper in &status.keepers {
             let whose = &keeper.whose;
             self.add(

@@ -79,6 +79,7 @@ fn healthy() -> ClusterStatus {
         overdue: Vec::new(),
         late_feeds: std::collections::BTreeMap::new(),
         slow_links: Vec::new(),
+        gateways: Vec::new(),
     }
 }
 

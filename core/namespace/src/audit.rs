@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use dfs_audit::{Actor, Record, RecordedPlace};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::feed::FeedChange;
+use dfs_common::wire::gateway::Proof;
 use dfs_common::wire::keys::{KeyEvent, list_versions};
 use dfs_common::wire::members::MemberEvent;
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp, NamespaceRead, SetAccess, SetAttributes};
@@ -101,6 +102,7 @@ fn action(op: &NamespaceOp) -> (&'static str, bool) {
         | NamespaceOp::ReturnLocks { .. }
         | NamespaceOp::ReturnHolds { .. } => ("lock", false),
         NamespaceOp::Restore { .. } => ("restore", true),
+        NamespaceOp::Atomic(_) => ("transaction", false),
     }
 }
 
@@ -120,6 +122,10 @@ fn detail(op: &NamespaceOp, answer: &Result<NamespaceChange, Error>) -> Cow<'sta
             SetAccess::Own(list) => list.to_string().into(),
             SetAccess::Inherit(from) | SetAccess::Adopt { from, .. } => format!("like inode {from}").into(),
         },
+        NamespaceOp::Atomic(_) => answer
+            .as_ref()
+            .err()
+            .map_or("".into(), |error| error.detail.clone().into()),
         NamespaceOp::Rename { .. } => match answer {
             Ok(NamespaceChange::Renamed {
                 replaced: Some((inode, _)),
@@ -219,6 +225,30 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
         CommandKind::OpenUserSession {
             label, token: Some(id), ..
         } => ("open-session", None, format!("{label}, with token {id}")),
+        CommandKind::OpenGatewaySession { label, token } => {
+            ("open-session", None, format!("{label}, with token {token}"))
+        }
+        CommandKind::IssueGatewayToken { id, request, .. } => {
+            let user = request.user.as_ref().map_or("the asker", PrincipalName::as_str);
+            let action = if request.proof == Proof::S3Key {
+                "add-s3-key"
+            } else {
+                "issue-token"
+            };
+            (
+                action,
+                None,
+                format!("{id}: {} for {user} at gateways", request.permissions),
+            )
+        }
+        CommandKind::SetRate(whose, rate) => (
+            "set-rate",
+            None,
+            format!(
+                "{whose}: {}",
+                rate.map_or_else(|| "none".to_owned(), |rate| rate.to_string())
+            ),
+        ),
         CommandKind::AddUser { user, .. } => ("add-user", None, of_user(user)),
         CommandKind::SetUser { user, .. } => ("set-user", None, of_user(user)),
         CommandKind::ResolveConflict {

@@ -7,6 +7,7 @@ use dfs_common::conflict::{ConflictId, Divergence, Resolution, Verdict};
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::clones::BaseAge;
 use dfs_common::wire::feed::FeedChange;
+use dfs_common::wire::gateway::{GatewayToken, Limited, Rate};
 use dfs_common::wire::hold::InodeRequest;
 use dfs_common::wire::keys::{KeyEvent, KeyReplacement, LogMark};
 use dfs_common::wire::members::MemberKey;
@@ -217,6 +218,19 @@ pub enum CommandKind {
     KeepBase(Box<NewBase>),
     /// Drops the claims of these files on their bases, unless they show them, and bases without claims.
     ReleaseBases(Vec<(BaseId, InodeId)>),
+    /// Like `IssueToken`, for a token that only gateways accept.
+    IssueGatewayToken {
+        id: TokenId,
+        by: Option<UserId>,
+        request: GatewayToken,
+        signer: Vec<u8>,
+    },
+    /// Opens a session of the token's user, which belongs to the asker's certificate.
+    OpenGatewaySession {
+        label: String,
+        token: TokenId,
+    },
+    SetRate(Limited, Option<Rate>),
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.

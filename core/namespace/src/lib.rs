@@ -22,6 +22,7 @@
 
 mod access;
 mod acl;
+mod atomic;
 mod audit;
 mod change;
 pub mod command;
@@ -52,6 +53,7 @@ mod oracle;
 mod tests;
 
 pub use access::predict::{HeldInodes, predict_permission, predict_rights};
+pub use atomic::UPLOADS;
 pub use audit::is_denial;
 pub use change::change;
 pub use context::Context;

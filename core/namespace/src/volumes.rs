@@ -85,6 +85,8 @@ pub(crate) enum Cause {
     Change(SessionId),
     /// A creation that its mount has already shown.
     HeldCreation(SessionId),
+    /// A commit of files that were written without an allowance.
+    Transaction,
     /// The group's own work.
     System,
 }
@@ -216,6 +218,9 @@ fn add<S: Rows + ?Sized>(
         let owner = by_owner.iter().find(|(_, change)| change.bytes > 0);
         (covered, allowances) = quotas::draw(rows, (volume, session, owner.map(|(&owner, _)| owner)), grown)?;
     }
+    if cause == Cause::Transaction {
+        allowances = Allowances::read(rows, volume)?;
+    }
     let mut has_allowance = None;
     for (account, change) in changes {
         let Quota { limits, usage } = quota(rows, volume, account)?;
@@ -224,7 +229,7 @@ fn add<S: Rows + ?Sized>(
             None => rows.put(keys::usage(volume), store::encode(&usage)?),
             Some(account) => quotas::put(rows, (volume, account), Quota { limits, usage })?,
         }
-        if !matches!(cause, Cause::Change(_) | Cause::HeldCreation(_)) {
+        if !matches!(cause, Cause::Change(_) | Cause::HeldCreation(_) | Cause::Transaction) {
             continue;
         }
         let reserved = allowances.bytes(account);

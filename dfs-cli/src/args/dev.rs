@@ -24,6 +24,9 @@ pub(crate) enum DevVerb {
         /// Key servers of a new cluster; with 0, clients share one key [default: 3]
         #[arg(long, value_parser = clap::value_parser!(u32).range(0..=9), value_name = "COUNT")]
         keys: Option<u32>,
+        /// Also start an S3 gateway, from now on. In a new cluster, every user may then create buckets
+        #[arg(long)]
+        gateway: bool,
     },
     /// List the processes of the cluster
     Ps {
@@ -33,7 +36,7 @@ pub(crate) enum DevVerb {
         #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
         output: Format,
     },
-    /// Kill a process with kill -9: meta-1, storage-2, mount
+    /// Kill a process with kill -9: meta-1, storage-2, mount, gateway
     Kill {
         /// Name of the process, from `dfs dev ps`
         name: String,

@@ -24,6 +24,7 @@ pub(crate) struct StatusView {
     pub(crate) storage: Vec<StorageView>,
     pub(crate) chains: Vec<ChainView>,
     pub(crate) resyncs: Vec<ResyncView>,
+    pub(crate) gateways: Vec<GatewayView>,
     pub(crate) sessions: u64,
     pub(crate) inodes: u64,
     pub(crate) orphans: u64,
@@ -71,6 +72,13 @@ pub(crate) struct StorageView {
     /// The duty that an administrator gave it: `active`, `draining`, `maintenance`.
     pub(crate) duty: &'static str,
     pub(crate) fault: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct GatewayView {
+    /// Its machine and address.
+    pub(crate) name: String,
+    pub(crate) state: &'static str,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -233,6 +241,14 @@ pub(crate) fn view(status: &ClusterStatus) -> StatusView {
             .collect(),
         chains: status.routing.chains.values().map(chain_view).collect(),
         resyncs: status.resyncs.iter().map(resync_view).collect(),
+        gateways: status
+            .gateways
+            .iter()
+            .map(|gateway| GatewayView {
+                name: gateway.name.clone(),
+                state: if gateway.is_down() { "down" } else { "up" },
+            })
+            .collect(),
         sessions: status.sessions,
         inodes: status.inodes,
         orphans: status.orphans,
@@ -289,6 +305,7 @@ pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
             storage: Vec::new(),
             chains: Vec::new(),
             resyncs: Vec::new(),
+            gateways: Vec::new(),
             sessions: 0,
             inodes: 0,
             orphans: 0,
@@ -368,6 +385,14 @@ fn print_tables(view: &StatusView) {
     }
     print_storage(&view.storage);
     output::line("");
+    if !view.gateways.is_empty() {
+        let mut table = Table::new(&["GATEWAY", "STATE"]);
+        for gateway in &view.gateways {
+            table.row([gateway.name.clone(), output::coloured(gateway.state)]);
+        }
+        table.print();
+        output::line("");
+    }
     print_chains(&view.chains);
     for resync in &view.resyncs {
         output::line(&resync_line(resync));
@@ -479,6 +504,7 @@ pub(crate) mod tests {
             overdue: Vec::new(),
             late_feeds: std::collections::BTreeMap::new(),
             slow_links: Vec::new(),
+            gateways: Vec::new(),
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dfs_fuse::{IfInUse, MountError};
 use rustix::process::Signal;
 
-use super::layout::{DevCluster, MOUNT};
+use super::layout::{DevCluster, GATEWAY, MOUNT};
 use crate::failure::{Code, Failure, Outcome};
 use crate::mounting;
 use crate::system::process::Process;
@@ -38,7 +38,15 @@ pub(super) fn run(cluster: &DevCluster, if_in_use: IfInUse) -> Outcome {
         // The process ends by itself once everything is written.
         wait_all(&[(MOUNT.to_owned(), mount)], bound)?;
     }
-    let servers: Vec<_> = running.into_iter().filter(|(name, _)| name != MOUNT).collect();
+    // A gateway needs the servers to finish its requests.
+    let (gateway, servers): (Vec<_>, Vec<_>) = running
+        .into_iter()
+        .filter(|(name, _)| name != MOUNT)
+        .partition(|(name, _)| name == GATEWAY);
+    for (_, process) in &gateway {
+        process.signal(Signal::TERM);
+    }
+    wait_all(&gateway, STOP_BOUND)?;
     for (_, process) in &servers {
         process.signal(Signal::TERM);
     }

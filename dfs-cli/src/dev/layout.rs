@@ -20,6 +20,8 @@ use crate::system::process::Process;
 /// Name of the process that serves the mount.
 pub(super) const MOUNT: &str = "mount";
 
+pub(super) const GATEWAY: &str = "gateway";
+
 const SETTINGS_FILE: &str = "dev.toml";
 
 /// Where Prometheus finds the processes.
@@ -30,6 +32,8 @@ const TARGETS_FILE: &str = "metrics.json";
 #[serde(deny_unknown_fields)]
 struct Settings {
     mount_point: PathBuf,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    gateway: Option<SocketAddr>,
     /// Where each process exports its metrics.
     #[serde(default)]
     metrics: BTreeMap<String, SocketAddr>,
@@ -108,7 +112,10 @@ impl DevCluster {
     /// The names of all processes, in the order in which they start.
     pub(super) fn names(&self) -> Vec<String> {
         let nodes = self.nodes.iter().map(|node| node.name.to_string());
-        nodes.chain([MOUNT.to_owned()]).collect()
+        nodes
+            .chain([MOUNT.to_owned()])
+            .chain(self.gateway().map(|_| GATEWAY.to_owned()))
+            .collect()
     }
 
     pub(super) fn check_name(&self, name: &str) -> Outcome<()> {
@@ -142,8 +149,28 @@ impl DevCluster {
     pub(super) fn remember_mount_point(&self, mount_point: &Path) -> Outcome<()> {
         self.remember(&Settings {
             mount_point: mount_point.to_path_buf(),
+            gateway: self.gateway(),
             metrics: self.metrics(),
         })
+    }
+
+    /// Where the gateway listens, if the cluster has one.
+    pub(super) fn gateway(&self) -> Option<SocketAddr> {
+        self.settings().ok()?.gateway
+    }
+
+    pub(super) fn add_gateway(&self) -> Outcome<()> {
+        let mut settings = self.settings()?;
+        if settings.gateway.is_none() {
+            let taken: Vec<_> = self
+                .nodes
+                .iter()
+                .map(|node| node.section.listen)
+                .chain(settings.metrics.values().copied())
+                .collect();
+            settings.gateway = super::ports::free(1, &taken)?.pop();
+        }
+        self.remember(&settings)
     }
 
     /// Where each process exports its metrics, by name.
@@ -156,7 +183,12 @@ impl DevCluster {
     /// file in which Prometheus finds them.
     pub(super) fn assign_metrics(&self, names: &[String]) -> Outcome<()> {
         let mut settings = self.settings()?;
-        let servers: Vec<_> = self.nodes.iter().map(|node| node.section.listen).collect();
+        let servers: Vec<_> = self
+            .nodes
+            .iter()
+            .map(|node| node.section.listen)
+            .chain(settings.gateway)
+            .collect();
         targets::assign(&mut settings.metrics, names, &servers)?;
         self.remember(&settings)?;
         let cluster = config::read(&self.cluster_file())?.config.cluster;
@@ -175,7 +207,7 @@ impl DevCluster {
 
     fn role(&self, name: &str) -> String {
         self.node(name)
-            .map_or_else(|| MOUNT.to_owned(), |node| node.name.role.to_string())
+            .map_or_else(|| name.to_owned(), |node| node.name.role.to_string())
     }
 
     /// Whether a mount of dfs is on this cluster's mount point.
@@ -233,7 +265,11 @@ impl DevCluster {
                     (false, Some(_)) => "dead",
                     (false, None) => "stopped",
                 },
-                address: node.map_or_else(|| mount_point.clone(), |node| node.section.advertised().to_string()),
+                address: match (node, self.gateway()) {
+                    (Some(node), _) => node.section.advertised().to_string(),
+                    (None, Some(address)) if name == GATEWAY => address.to_string(),
+                    (None, _) => mount_point.clone(),
+                },
                 metrics: metrics.get(&name).copied(),
                 name,
             }

@@ -39,9 +39,19 @@ pub(crate) fn run(verb: &DevVerb) -> Outcome {
             meta,
             storage,
             keys,
+            gateway,
         } => {
             let (meta, storage, keys) = (*meta, *storage, *keys);
-            up::run(mount_point, data.clone(), up::Counts { meta, storage, keys })
+            up::run(
+                mount_point,
+                data.clone(),
+                up::Counts {
+                    meta,
+                    storage,
+                    keys,
+                    has_gateway: *gateway,
+                },
+            )
         }
         DevVerb::Ps { data, output: format } => {
             let rows = find(data)?.processes();

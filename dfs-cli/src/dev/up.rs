@@ -5,7 +5,8 @@
 
 use std::fs;
 use std::io::{self, Read, Seek, SeekFrom};
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use dfs_fuse::{IfInUse, MountError, check_mount_point};
 use dfs_health::{Health, findings};
 use rustix::process::Signal;
 
-use super::layout::{self, DevCluster, DevNode, MOUNT};
+use super::layout::{self, DevCluster, DevNode, GATEWAY, MOUNT};
 use super::{known, ports};
 use crate::cluster::status;
 use crate::failure::{Code, Failure, Outcome};
@@ -51,6 +52,7 @@ pub(super) struct Counts {
     pub(super) meta: Option<u32>,
     pub(super) storage: Option<u32>,
     pub(super) keys: Option<u32>,
+    pub(super) has_gateway: bool,
 }
 
 pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, counts: Counts) -> Outcome {
@@ -90,9 +92,14 @@ pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, counts: Counts) -> 
     }
     let cluster = DevCluster::open(&directory)?;
     cluster.remember_mount_point(&mount_point)?;
+    if counts.has_gateway {
+        cluster.add_gateway()?;
+    }
     cluster.assign_metrics(&cluster.names())?;
     let mut started = Started::default();
-    match start_cluster(&cluster, &mount_point, &mut started) {
+    // As in /tmp, all users may make buckets, and only remove their own.
+    let root_mode = (counts.has_gateway && !existing).then_some(0o1777);
+    match start_cluster(&cluster, &mount_point, root_mode, &mut started) {
         Ok(health) => {
             known::remember(&directory);
             report(&cluster, health)
@@ -261,7 +268,12 @@ fn node_failed(cluster: &DevCluster, name: &str, what: &str) -> Failure {
     Failure::new(format!("{name} {what}; its log: {}", path.display()))
 }
 
-fn start_cluster(cluster: &DevCluster, mount_point: &Path, started: &mut Started) -> Outcome<Health> {
+fn start_cluster(
+    cluster: &DevCluster,
+    mount_point: &Path,
+    root_mode: Option<u32>,
+    started: &mut Started,
+) -> Outcome<Health> {
     let start = Instant::now();
     for node in &cluster.nodes {
         let (child, process) = start_node(cluster, node)?;
@@ -271,6 +283,13 @@ fn start_cluster(cluster: &DevCluster, mount_point: &Path, started: &mut Started
     give_root_to_caller(cluster)?;
     let (child, process) = start_mount(cluster, mount_point)?;
     started.0.push((MOUNT.to_owned(), child, process));
+    if let Some(mode) = root_mode {
+        fs::set_permissions(mount_point, fs::Permissions::from_mode(mode))?;
+    }
+    if let Some(address) = cluster.gateway() {
+        let (child, process) = start_gateway(cluster, address)?;
+        started.0.push((GATEWAY.to_owned(), child, process));
+    }
     let healthy = |status: &ClusterStatus| status::view(status).health == Health::Ok;
     if wait_for(cluster, started, start, healthy).is_ok() {
         return Ok(Health::Ok);
@@ -379,14 +398,43 @@ fn remember(cluster: &DevCluster, name: &str, mut child: Child) -> Outcome<(Chil
 }
 
 fn start_mount(cluster: &DevCluster, mount_point: &Path) -> Outcome<(Child, Process)> {
-    let mut command = mounting::foreground_command(&cluster.cluster_file(), mount_point)?;
-    if let Some(address) = cluster.metrics().get(MOUNT) {
+    start_client(
+        cluster,
+        MOUNT,
+        mounting::foreground_command(&cluster.cluster_file(), mount_point)?,
+    )
+}
+
+fn start_gateway(cluster: &DevCluster, address: SocketAddr) -> Outcome<(Child, Process)> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command
+        .args([
+            "gateway",
+            "--own-session",
+            "--grace",
+            "0",
+            "--listen",
+            &address.to_string(),
+            "--cluster",
+        ])
+        .arg(cluster.cluster_file())
+        .current_dir("/")
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped());
+    start_client(cluster, GATEWAY, command)
+}
+
+fn start_client(cluster: &DevCluster, name: &str, mut command: Command) -> Outcome<(Child, Process)> {
+    if let Some(address) = cluster.metrics().get(name) {
         command.arg("--metrics").arg(address.to_string());
     }
-    let log = Log::open(&cluster.log_file(MOUNT))?;
-    let child = log.attach(&mut command)?.spawn().context("cannot start the mount")?;
-    let (mut child, process) = remember(cluster, MOUNT, child)?;
-    daemon::wait_ready(&mut child, &log).inspect_err(|_| cluster.forget_process(MOUNT))?;
+    let log = Log::open(&cluster.log_file(name))?;
+    let child = log
+        .attach(&mut command)?
+        .spawn()
+        .with_context(|| format!("cannot start the {name}"))?;
+    let (mut child, process) = remember(cluster, name, child)?;
+    daemon::wait_ready(&mut child, &log).inspect_err(|_| cluster.forget_process(name))?;
     Ok((child, process))
 }
 
@@ -397,6 +445,9 @@ pub(super) fn start_one(cluster: &DevCluster, name: &str) -> Outcome {
         return Err(Failure::new(format!("{name} is running already (pid {})", process.pid)));
     }
     cluster.assign_metrics(&[name.to_owned()])?;
+    if let Some(address) = cluster.gateway().filter(|_| name == GATEWAY) {
+        return start_gateway(cluster, address).map(|_| Code::Ok);
+    }
     let Some(node) = cluster.node(name) else {
         let mount_point = usable_again(cluster, &cluster.mount_point()?)?;
         start_mount(cluster, &mount_point)?;

@@ -7,9 +7,11 @@ mod options;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use dfs_client::disk_cache::DiskCache;
 use dfs_client::{Client, ClientOptions};
 use dfs_common::{ErrorCode, Role, UserId};
 use dfs_crypto::Keyring;
@@ -20,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::helper::helper_arguments;
 pub(crate) use self::options::Settings;
-use crate::args::{LogArgs, MountArgs, TraceArgs, UmountArgs};
+use crate::args::{LogArgs, MountArgs, NearArgs, TraceArgs, UmountArgs};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
 use crate::mounting::guard::Guard;
@@ -28,6 +30,8 @@ use crate::server::{lateness, metrics, moves, serve, swap};
 use crate::system::daemon::{self, Log};
 use crate::system::{process, runtime};
 use crate::{files, output};
+
+const CACHE_BYTES: u64 = 10 << 30;
 
 /// Between two attempts to reach a cluster that does not answer yet.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -46,6 +50,16 @@ pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) 
     }
     let loaded = config::find(&arguments.cluster)?;
     settings.kernel.mount_point = check_mount_point(&arguments.mount_point)?;
+    if settings
+        .near
+        .cache
+        .as_ref()
+        .is_some_and(|cache| cache.starts_with(&settings.kernel.mount_point))
+    {
+        return Err(Failure::usage(
+            "the cache must be on a local disk, outside the mount point",
+        ));
+    }
     settings.kernel.source = loaded.path.display().to_string();
     let is_users = UserId::of(client_credentials(&loaded)?.name()).is_some();
     settings.kernel.checks = if is_users { Checks::Cluster } else { Checks::Kernel };
@@ -73,6 +87,10 @@ pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) 
     let mut command = foreground_command(&loaded.path, &options.mount_point)?;
     if !arguments.options.is_empty() {
         command.arg("-o").arg(arguments.options.join(","));
+    }
+    // The last one counts, and the other process has another working directory.
+    if let Some(cache) = &settings.near.cache {
+        command.arg("-o").arg(format!("cache=\"{}\"", cache.display()));
     }
     if let Some(token) = &settings.token {
         command.arg("--token").arg(std::path::absolute(token)?);
@@ -165,6 +183,14 @@ pub(crate) fn options_with(loaded: &Loaded, credentials: Credentials, what: &str
     Ok(ClientOptions::new(loaded.config.clone(), credentials, ring, label))
 }
 
+pub(crate) fn open_cache(near: &NearArgs) -> Outcome<Option<Arc<DiskCache>>> {
+    let open = |directory: &PathBuf| {
+        let opened = DiskCache::open(directory, near.cache_size.unwrap_or(CACHE_BYTES));
+        opened.with_context(|| format!("cache in {}", directory.display()))
+    };
+    Ok(near.cache.as_ref().map(open).transpose()?)
+}
+
 fn mount_client(loaded: &Loaded, settings: &Settings, token: Option<String>) -> Outcome<ClientOptions> {
     let mount = &settings.kernel;
     let mut options = client_options(loaded, &mount.mount_point.display().to_string())?;
@@ -212,6 +238,7 @@ fn serve(loaded: &Loaded, settings: &Settings, token: Option<&str>, arguments: &
     // `dfs_tasks`.
     dfs_tasks::watch(|_| {});
     let protection = swap::protect();
+    let cache = open_cache(&settings.near)?;
     let runtime = runtime::runtime()?;
     runtime.block_on(async {
         lateness::watch(lateness::MOUNT_PAUSE);
@@ -219,6 +246,10 @@ fn serve(loaded: &Loaded, settings: &Settings, token: Option<&str>, arguments: &
         let shutdown = serve::on_signal()?;
         let connected = shutdown.run_until_cancelled(connect(loaded, settings, token)).await;
         let client = connected.context("stopped before the cluster has answered")??;
+        if let Some(cache) = cache {
+            client.use_cache(cache);
+        }
+        client.set_domains(settings.near.rack.clone(), settings.near.site.clone());
         let mut options = settings.kernel.clone();
         if client.mapped_host().is_some() {
             options.checks = Checks::Both;

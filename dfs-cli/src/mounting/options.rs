@@ -7,7 +7,7 @@ use std::time::Duration;
 use dfs_common::{Level, Profile};
 use dfs_fuse::{AccessTimes, Checks, MountOptions};
 
-use crate::args::MountArgs;
+use crate::args::{MountArgs, NearArgs};
 use crate::failure::{Failure, Outcome};
 
 /// How long a mount at boot waits for its cluster. systemd gives up after 90 seconds.
@@ -25,6 +25,7 @@ pub(crate) struct Settings {
     pub(super) read: Option<Level>,
     pub(super) write: Option<Level>,
     pub(super) syncs_names: bool,
+    pub(super) near: NearArgs,
     pub(super) is_remount: bool,
     is_for_boot: bool,
     wait: Option<Duration>,
@@ -55,6 +56,7 @@ impl Default for Settings {
             read: None,
             write: None,
             syncs_names: false,
+            near: NearArgs::default(),
             is_remount: false,
             is_for_boot: false,
             wait: None,
@@ -83,6 +85,9 @@ impl Settings {
                     "mount option {option:?} is not known; see: dfs mount --help"
                 )));
             }
+        }
+        if settings.near.cache_size.is_some() && settings.near.cache.is_none() {
+            return Err(Failure::usage("mount option cache_size needs cache=DIR"));
         }
         settings.token = arguments.token.clone().or(settings.token);
         settings.metrics = arguments.metrics.or(settings.metrics);
@@ -159,6 +164,13 @@ impl Settings {
                     .map_err(|_| wrong("not an address with a port, such as 127.0.0.1:9400"));
                 self.metrics = Some(address?);
             }
+            "cache" => {
+                let directory = crate::files::expand(value.trim_matches('"').into());
+                self.near.cache = Some(std::path::absolute(directory).map_err(|_| wrong("not a directory"))?);
+            }
+            "cache_size" => self.near.cache_size = Some(crate::args::cache_size(value).map_err(|why| wrong(&why))?),
+            "rack" => self.near.rack = Some(crate::args::domain_name(value).map_err(|why| wrong(&why))?),
+            "site" => self.near.site = Some(crate::args::domain_name(value).map_err(|why| wrong(&why))?),
             "token" => self.token = Some(value.trim_matches('"').into()),
             "wait" => {
                 let seconds = crate::args::seconds(value).map_err(|why| wrong(&why))?;

@@ -45,6 +45,7 @@ pub(crate) fn run(arguments: &CloneArgs) -> Outcome {
     let to = OpenOptions::new()
         .write(true)
         .create_new(true)
+        .mode(0o600)
         .custom_flags(OFlags::DIRECT.bits().cast_signed())
         .open(&target);
     let to = to.with_context(|| target.display().to_string())?;

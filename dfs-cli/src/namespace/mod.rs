@@ -11,3 +11,4 @@ pub(crate) mod quota;
 pub(crate) mod sync;
 pub(crate) mod trash;
 pub(crate) mod volume;
+pub(crate) mod warm;

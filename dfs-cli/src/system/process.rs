@@ -4,8 +4,11 @@ use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use rustix::fs::Mode;
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
@@ -148,6 +151,22 @@ fn inode_of_port(table: &str, port: u16) -> Option<u64> {
         (u16::from_str_radix(local_port, 16).ok()? == port).then_some(())?;
         fields.get(9)?.parse().ok()
     })
+}
+
+static CALLERS_UMASK: OnceLock<Mode> = OnceLock::new();
+
+pub(crate) fn restrict_umask() {
+    let _ = CALLERS_UMASK.set(rustix::process::umask(Mode::from_raw_mode(0o077)));
+}
+
+/// Starts a user's program with the umask that it would have had without dfs.
+pub(crate) fn spawn_for_caller(command: &mut Command) -> std::io::Result<Child> {
+    let own = CALLERS_UMASK.get().map(|&mask| rustix::process::umask(mask));
+    let child = command.spawn();
+    if let Some(own) = own {
+        rustix::process::umask(own);
+    }
+    child
 }
 
 #[cfg(test)]

@@ -11,10 +11,11 @@ impl AdminClient {
     /// Returns the token, a JWT. `within` is an existing token; the new one grants no more than
     /// that.
     pub async fn issue_token(&self, request: TokenRequest, within: Option<String>) -> Result<String> {
-        match self
-            .ask_about_users(&Update::IssueToken { request, within }.once())
-            .await?
-        {
+        self.issue(Update::IssueToken { request, within }).await
+    }
+
+    pub(super) async fn issue(&self, update: Update) -> Result<String> {
+        match self.ask_about_users(&update.once()).await? {
             MetaResponse::TokenIssued(token) => Ok(token),
             MetaResponse::TokenRecorded(id) => {
                 let signed = self.sign_token(id).await;

@@ -12,7 +12,7 @@ use dfs_file::retry::{self, Step};
 use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
-use super::members::{Ask, Member, Target, members};
+use super::members::{Ask, Member, Target, members, prefer_near};
 use super::reason::Reason;
 use super::{Answered, Chunks};
 use crate::routing::epoch_changed;
@@ -60,6 +60,7 @@ impl Chunks {
                     Err(reason) => reason,
                     Ok((epoch, mut order)) => {
                         if matches!(ask.target, Target::Reader { .. }) {
+                            prefer_near(&table, &self.location.read(), &mut order);
                             self.prefer_untried(&mut order, &mut tried);
                         }
                         let request = build(epoch);

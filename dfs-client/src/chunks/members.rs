@@ -2,11 +2,12 @@
 
 #![deny(clippy::disallowed_types)]
 
+use std::cmp::Reverse;
 use std::net::SocketAddr;
 
 use dfs_common::chain::RoutingTable;
 use dfs_common::wire::Lane;
-use dfs_common::{ChainId, Epoch, InodeId, Level, Result, StorageId};
+use dfs_common::{ChainId, Epoch, InodeId, Level, Location, Result, StorageId};
 use tokio::time::Instant;
 
 use super::reason::Reason;
@@ -95,5 +96,52 @@ pub(super) fn members(table: &RoutingTable, ask: &Ask<'_>) -> Result<(Epoch, Vec
             }
             Ok((chain.epoch, order))
         }
+    }
+}
+
+/// Puts members in the same machine first, then those in the same rack, then those in the same site.
+/// Unless it is told, a client stands where a server of its machine does.
+pub(super) fn prefer_near(table: &RoutingTable, own: &Location, order: &mut [Member]) {
+    let is_told = own.rack.is_some() || own.site.is_some();
+    let beside = || table.locations.values().find(|other| other.machine == own.machine);
+    let Some(domains) = is_told.then_some(own).or_else(beside) else {
+        return;
+    };
+    order.sort_by_key(|&(node, _)| {
+        let other = table.locations.get(&node.into());
+        Reverse(other.map(|other| {
+            let is_in_site = other.site == domains.site || domains.site.is_none();
+            (
+                is_in_site && domains.site.is_some(),
+                is_in_site && domains.rack.is_some() && other.rack == domains.rack,
+                is_in_site && other.machine == own.machine,
+            )
+        }))
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_member_is_asked_first() {
+        let at = |machine: &str, rack: &str, site: &str| Location {
+            machine: machine.into(),
+            rack: Some(rack.to_owned()).filter(|it| !it.is_empty()),
+            site: Some(site.to_owned()).filter(|it| !it.is_empty()),
+            host: None,
+        };
+        let mut table = RoutingTable::default();
+        let places = [at("a", "r1", "east"), at("b", "r1", "west"), at("c", "r2", "west")];
+        table.locations.extend((1..).map(|id| StorageId(id).into()).zip(places));
+        let order = |own: Location| {
+            let mut order = [1, 2, 3].map(|id| (StorageId(id), SocketAddr::from(([127, 0, 0, 1], 1))));
+            prefer_near(&table, &own, &mut order);
+            order.map(|(node, _)| node.0)
+        };
+        assert_eq!(order(at("c", "", "")), [3, 2, 1]);
+        assert_eq!(order(at("x", "r1", "west")), [2, 3, 1]);
+        assert_eq!(order(at("x", "", "")), [1, 2, 3]);
     }
 }

@@ -1,8 +1,12 @@
 //! Lists directories.
 
-use dfs_common::wire::namespace::{DirectoryEntry, FileKind, ListedName, NamespaceAnswer, NamespaceRead};
+use std::time::Duration;
+
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::namespace::{DirectoryEntry, FileKind, ListedName, NamespaceAnswer, NamespaceRead, READS_MAX};
 use dfs_common::{ErrorCode, InodeId, Result};
 use dfs_lease::Page;
+use futures_util::future::try_join_all;
 
 use super::Client;
 use crate::leader::mismatch;
@@ -65,7 +69,7 @@ impl Client {
     }
 
     /// The entries with these names as they are now, without those that are gone. At most
-    /// [`READS_MAX`](dfs_common::wire::namespace::READS_MAX) at a time.
+    /// [`READS_MAX`] at a time.
     pub async fn read_again(&self, inode: InodeId, names: &[ListedName]) -> Result<Vec<DirectoryEntry>> {
         let lookup = |entry: &ListedName| NamespaceRead::Lookup {
             parent: inode,
@@ -96,5 +100,28 @@ impl Client {
                 entry.attributes = self.mount().view(entry.attributes.clone());
             }
         }
+    }
+
+    /// Has the group answer any number of reads, in order and without leases.
+    pub async fn read_uncached(&self, reads: &[NamespaceRead]) -> Result<Vec<Result<NamespaceAnswer>>> {
+        let (session, deadline) = (&self.mount().session, self.mount().deadline());
+        session.wait_reported(deadline).await?;
+        let ask = |reads: &[NamespaceRead]| {
+            let request = MetaRequest::Read {
+                session: session.id(),
+                reads: reads.to_vec(),
+            };
+            async move {
+                match session
+                    .ask_leader(&request, deadline, Duration::ZERO, &|| "a listing".to_owned())
+                    .await?
+                {
+                    MetaResponse::Read(answers) => Ok(answers),
+                    _ => Err(mismatch()),
+                }
+            }
+        };
+        let answers = try_join_all(reads.chunks(READS_MAX).map(ask).collect::<Vec<_>>()).await?;
+        Ok(answers.into_iter().flatten().collect())
     }
 }

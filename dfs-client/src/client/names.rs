@@ -165,6 +165,15 @@ impl Client {
             _ => Err(mismatch()),
         }
     }
+
+    /// Like [`Client::lookup`] without attributes, which a busy directory would not let it cache.
+    #[doc(hidden)]
+    pub async fn child(&self, parent: InodeId, name: &ValidName) -> Result<InodeId> {
+        match self.mount().session.known_child(parent, name) {
+            Some(inode) => Ok(inode),
+            None => Ok(self.lookup(parent, name).await?.inode),
+        }
+    }
 }
 
 fn lookup_of(parent: InodeId, name: &ValidName) -> NamespaceRead {

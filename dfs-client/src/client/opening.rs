@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{Client, detached};
 use crate::leader::mismatch;
-use crate::meta::SYSTEM;
+use crate::meta::{Route, SYSTEM};
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
 use crate::mount::state::FileState;
@@ -159,7 +159,10 @@ impl Client {
             let mount = client.mount();
             mount.session.check_writable([parent])?;
             let _unpaused = mount.session.unpaused().await;
-            let attributes = mount.session.create_unnamed(caller, op, mount.deadline()).await?;
+            let attributes = mount
+                .session
+                .create_unnamed(Route::Any, caller, op, mount.deadline())
+                .await?;
             client.open_created(attributes, Made::New).await
         })
         .await

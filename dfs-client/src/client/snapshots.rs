@@ -4,12 +4,10 @@
 //! snapshots.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use dfs_common::clone::Holes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::wire::namespace::{Attributes, FileAttributes, NamespaceAnswer, NamespaceRead, READS_MAX};
+use dfs_common::wire::namespace::{Attributes, FileAttributes, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::storage::RunsWanted;
 use dfs_common::{BlockIndex, ChainId, ChunkIndex, ErrorCode, Layout, Level, Result, SnapshotId};
 
@@ -26,27 +24,6 @@ fn data_of(file: &Attributes) -> Result<&FileAttributes> {
 }
 
 impl Client {
-    /// Has the group answer any number of reads, in order.
-    pub async fn read_uncached(&self, reads: &[NamespaceRead]) -> Result<Vec<Result<NamespaceAnswer>>> {
-        let (mount, mut all) = (self.mount(), Vec::with_capacity(reads.len()));
-        let what = || "questions about inodes".to_owned();
-        for reads in reads.chunks(READS_MAX) {
-            let request = MetaRequest::Read {
-                session: mount.session.id(),
-                reads: reads.to_vec(),
-            };
-            match self
-                .leader()
-                .ask(&request, mount.deadline(), Duration::ZERO, &what)
-                .await?
-            {
-                MetaResponse::Read(answers) if answers.len() == reads.len() => all.extend(answers),
-                _ => return Err(mismatch()),
-            }
-        }
-        Ok(all)
-    }
-
     /// The chains that have a file's first `length` bytes.
     async fn chains_of(&self, layout: Layout, length: u64) -> Result<Vec<ChainId>> {
         let mount = self.mount();

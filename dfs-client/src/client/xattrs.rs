@@ -20,6 +20,10 @@ impl Client {
             let (cluster, token) = &self.shared.identity;
             return Ok(format!("{cluster} {inode} {}", token.as_deref().unwrap_or_default()).into_bytes());
         }
+        if name == dfs_common::policy::CACHE_ATTRIBUTE.as_bytes() {
+            let (used, limit) = self.mount().cache.get().ok_or(ErrorCode::NoAttribute)?.disk.usage();
+            return Ok(format!("{used} {limit}").into_bytes());
+        }
         if name == dfs_common::clone::SHARED_ATTRIBUTE.as_bytes() {
             let file = self.attributes(inode).await?.file.ok_or(ErrorCode::NoAttribute)?;
             return Ok(file

@@ -6,7 +6,7 @@ use dfs_common::clone::Layers;
 use dfs_common::ranges::ByteRanges;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockRun;
-use dfs_common::{BlockIndex, ChunkId, ChunkIndex, ErrorCode, Layout, Level, Result};
+use dfs_common::{BlockIndex, ChunkId, ChunkIndex, Error, ErrorCode, Layout, Level, Result};
 use dfs_crypto::BlockCipher;
 use tokio::time::Instant;
 
@@ -130,5 +130,19 @@ impl Mount {
         self.fill_holes(reading, layers, shown, (start, &mut bytes), deadline)
             .await?;
         Ok(bytes)
+    }
+
+    /// Whether a read of these layers has failed only because the file no longer shows them.
+    pub(super) async fn has_lost_base(
+        &self,
+        file: &FileState,
+        layers: &Layers,
+        error: &Error,
+        deadline: Instant,
+    ) -> bool {
+        error.code == ErrorCode::StaleInode
+            && !layers.is_empty()
+            && self.refresh(file, deadline).await.is_ok()
+            && file.layers() != *layers
     }
 }

@@ -67,7 +67,10 @@ impl Mount {
             range.end.min(handle.file.inner.lock().length()),
         );
         for at in (range.start..end).step_by(zeros.len()) {
-            let part = zeros.slice(..zeros.len().min((end - at) as usize));
+            // Somebody may have truncated the file, which must not grow again.
+            self.refresh(&handle.file, self.deadline()).await?;
+            let left = end.min(handle.file.inner.lock().length()).saturating_sub(at);
+            let part = zeros.slice(..zeros.len().min(left as usize));
             self.write(handle, (at, &part), Origin::CallAtOffset, self.deadline())
                 .await?;
         }
@@ -140,7 +143,8 @@ impl Mount {
         if range.start >= length {
             return Ok(range.end);
         }
-        let (_, next) = self
+        let is_clone = !file.layers().is_empty();
+        let (before, next) = self
             .next_parts(file, range.start..range.end.min(length), deadline)
             .await?;
         let begin = NamespaceOp::BeginCut {
@@ -157,7 +161,17 @@ impl Mount {
         };
         let length = attributes.length_bytes;
         let cut = file.inner.lock().cut_begun(&attributes);
-        let punched = self.punch_chunks(file, range.start..next, cut, deadline).await;
+        let punched = async {
+            // A chunk without blocks must learn the epoch too, or a late write could bring back what it
+            // has merged from the base.
+            let nothing = Mutation::truncate(file.layout.blocks_per_chunk());
+            for (chunk, _) in before.into_iter().filter(|_| is_clone) {
+                self.cut_mutation(file, (chunk, cut), &nothing, Bytes::new(), deadline)
+                    .await?;
+            }
+            self.punch_chunks(file, range.start..next, cut, deadline).await
+        }
+        .await;
         // Also after an error. Readers must notice that the file has changed.
         let end = (length, self.session.file_clock.now());
         let ended = self.set_cut_length(file, caller, end, cut, deadline).await;

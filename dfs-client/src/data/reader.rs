@@ -73,7 +73,11 @@ impl Mount {
             }
             loop {
                 let cut = file.inner.lock().cut();
-                let bytes = self.read_once(handle, offset, size, deadline).await?;
+                let layers = file.layers();
+                let bytes = match self.read_once(handle, offset, size, deadline).await {
+                    Err(error) if self.has_lost_base(file, &layers, &error, deadline).await => continue,
+                    read => read?,
+                };
                 // What a truncation has removed in the meantime looks like a hole.
                 if handle.mode.direct && bytes.contains(&0) {
                     self.refresh(file, deadline).await?;
@@ -320,10 +324,9 @@ impl Mount {
         let chain = file.chain_of(&table, part.chunk.index)?;
         let seen = self.chunks.seen(part.chunk);
         let (runs, mut plain) = self
-            .open_blocks(
-                file.reading(),
-                chain,
-                part.chunk,
+            .open_cached(
+                file,
+                (chain, part.chunk),
                 (BlockIndex(first as u32), blocks as u32),
                 deadline,
             )

@@ -84,9 +84,10 @@ impl Mount {
         let mut attempt = 0;
         loop {
             let layers = file.layers();
-            let (conditions, bases) = self
-                .merge_bases(file, chain, &mut run, (from, &layers), deadline)
-                .await?;
+            let (conditions, bases) = match self.merge_bases(file, chain, &mut run, (from, &layers), deadline).await {
+                Err(error) if self.has_lost_base(file, &layers, &error, deadline).await => continue,
+                merged => merged?,
+            };
             // No condition on a block would notice that a cut has trimmed them.
             if file.layers() != layers {
                 continue;

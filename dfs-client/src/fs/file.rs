@@ -91,7 +91,7 @@ impl OpenOptions {
 
 /// Shared with the operation that is in progress, so that a write outlives its [`File`].
 #[derive(Debug)]
-struct Handle {
+pub(super) struct Handle {
     client: Client,
     id: FileHandleId,
     inode: InodeId,
@@ -99,7 +99,7 @@ struct Handle {
 }
 
 impl Handle {
-    fn new(client: &Client, id: FileHandleId, inode: InodeId) -> Self {
+    pub(super) fn new(client: &Client, id: FileHandleId, inode: InodeId) -> Self {
         let (client, runtime) = (client.clone(), tokio::runtime::Handle::current());
         Self {
             client,

@@ -24,6 +24,7 @@
 //! Errors have the usual [`io::ErrorKind`], name the path, and contain a [`dfs_common::Error`].
 
 mod file;
+mod transaction;
 mod walk;
 
 use std::ffi::OsString;
@@ -32,11 +33,12 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind, NewMode, RenameMode, SetAttributes};
-use dfs_common::{ErrorCode, Result};
+use dfs_common::{ErrorCode, InodeId, Result};
 use dfs_crypto::{Credentials, Keyring};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub use self::file::{File, OpenOptions};
+pub use self::transaction::Transaction;
 use self::walk::{LastLink, UMASK, at, walk};
 use crate::client::Client;
 use crate::config_file;
@@ -311,9 +313,60 @@ impl FileSystem {
     async fn find(&self, path: &Path, last: LastLink) -> Result<Attributes> {
         walk(&self.client, path, last).await?.attributes(&self.client).await
     }
+
+    /// Begins a transaction. `label` names it in the audit trail and in `dfs txn list`.
+    #[must_use]
+    pub fn begin(&self, label: &str) -> Transaction {
+        self.begin_at(self.client.root(), label)
+    }
+
+    /// The same with paths that begin at this directory.
+    #[must_use]
+    pub fn begin_at(&self, directory: InodeId, label: &str) -> Transaction {
+        Transaction::new(self.client.clone(), self.caller, directory, label)
+    }
+
+    /// Runs `work` in a transaction and commits that. After a conflict or a deadlock it runs `work`
+    /// again, until the client's deadline. An error of `work` is returned only if what it has read
+    /// was consistent.
+    ///
+    /// ```no_run
+    /// # async fn example(dfs: dfs_client::fs::FileSystem) -> std::io::Result<()> {
+    /// dfs.transaction("swap", async |tx| {
+    ///     let (blue, green) = (tx.read("blue").await?, tx.read("green").await?);
+    ///     tx.write("blue", green).await?;
+    ///     tx.write("green", blue).await
+    /// })
+    /// .await
+    /// # }
+    /// ```
+    pub async fn transaction<T>(
+        &self,
+        label: &str,
+        mut work: impl AsyncFnMut(&mut Transaction) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let deadline = self.client.mount().deadline();
+        for attempt in 0.. {
+            let mut transaction = self.begin(label);
+            let outcome = match work(&mut transaction).await {
+                Ok(value) => transaction.commit().await.map(|()| value),
+                Err(error) if Transaction::is_conflict(&error) => Err(error),
+                Err(error) => match transaction.validate().await {
+                    Err(conflict) if Transaction::is_conflict(&conflict) => Err(conflict),
+                    _ => Err(error),
+                },
+            };
+            if !outcome.as_ref().is_err_and(Transaction::is_conflict) || tokio::time::Instant::now() >= deadline {
+                return outcome;
+            }
+            tokio::time::sleep(Transaction::pause(attempt)).await;
+        }
+        Err(io::ErrorKind::WouldBlock.into())
+    }
 }
 
-fn load_options(path: &Path) -> io::Result<ClientOptions> {
+/// The options with which [`FileSystem::connect`] connects.
+pub fn load_options(path: &Path) -> io::Result<ClientOptions> {
     let config = config_file::read(path)?;
     let failed = |error| io::Error::other(format!("credentials in {}: {error}", config.credentials.display()));
     let credentials = Credentials::load(&config.credentials).map_err(failed)?;

@@ -247,7 +247,11 @@ impl Session {
                 return Ok(());
             }
 
-            inner.recall(&recalls)
+            let heard = inner.recall(&recalls);
+            if heard != RunHeard::Same || !recalls.inodes.is_empty() {
+                self.leases.recalls.fetch_add(1, Ordering::AcqRel);
+            }
+            heard
         };
         if heard == RunHeard::Former {
             // A replaced leader stops answering before the leases expire. If they have expired, all
@@ -305,5 +309,18 @@ impl Session {
         for &callback in &recalls.callbacks {
             buffers.carry_out(recalls.run, callback);
         }
+    }
+
+    /// Where a name leads to, if a lease on its directory vouches for that.
+    pub(crate) fn known_child(&self, parent: InodeId, name: &ValidName) -> Option<InodeId> {
+        let is_leased = self.has_leases() && !self.ahead.is_held(parent);
+        is_leased
+            .then(|| self.leases.inner.lock().cache.child(parent, name))
+            .flatten()
+    }
+
+    /// Rises whenever this mount loses a lease.
+    pub(crate) fn recalls(&self) -> u64 {
+        self.leases.recalls.load(Ordering::Acquire)
     }
 }

@@ -17,6 +17,7 @@ pub(super) fn describe(op: &NamespaceOp) -> String {
         NamespaceOp::SetLength {
             inode, length_bytes, ..
         } => format!("set length of inode {inode} to {length_bytes}"),
+        NamespaceOp::Atomic(atomic) => format!("commit of {} changes", atomic.steps.len()),
         NamespaceOp::Share { inode, .. } => format!("clone into inode {inode}"),
         NamespaceOp::CommitWrite { inode, .. } => format!("commit of writes to inode {inode}"),
         NamespaceOp::SetXattr { inode, .. } | NamespaceOp::RemoveXattr { inode, .. } => {

@@ -339,7 +339,8 @@ impl Held {
             | NamespaceOp::Lock { .. }
             | NamespaceOp::Unlock { .. }
             | NamespaceOp::ReturnLocks { .. }
-            | NamespaceOp::ReturnHolds { .. } => {}
+            // The leader recalls what it changes.
+| NamespaceOp::Atomic(_) | NamespaceOp::ReturnHolds { .. } => {}
         }
         self.away.extend(&departed.inodes);
         departed

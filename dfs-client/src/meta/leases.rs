@@ -44,6 +44,8 @@ pub(crate) struct Leases {
     pub(super) is_alone: AtomicBool,
     /// The leader did not answer a request for a write lease in time, and has not been heard since.
     pub(super) is_away: AtomicBool,
+    /// See `Session::recalls`.
+    pub(super) recalls: AtomicU64,
 }
 
 impl Leases {
@@ -59,6 +61,7 @@ impl Leases {
             above: OnceLock::new(),
             is_alone: AtomicBool::default(),
             is_away: AtomicBool::default(),
+            recalls: AtomicU64::default(),
         }
     }
 
@@ -122,6 +125,7 @@ impl Leases {
     /// Drops what is cached of inodes that this mount holds from now on.
     pub(super) fn forget(&self, inodes: &[InodeId]) {
         let mut inner = self.inner.lock();
+        self.recalls.fetch_add(1, Ordering::AcqRel);
         for &inode in inodes {
             inner.cache.forget(inode);
         }
@@ -144,6 +148,7 @@ impl Leases {
     pub(super) fn clear(&self) {
         let mut inner = self.inner.lock();
         inner.cache.clear();
+        self.recalls.fetch_add(1, Ordering::AcqRel);
         inner.writes = WriteLeases::default();
         inner.joining = None;
     }

@@ -36,6 +36,7 @@ use crate::keys::Keys;
 use crate::leader::Leader;
 use crate::routing::RoutingCache;
 
+pub(crate) use changes::Route;
 pub(crate) use life::Introduction;
 use life::{Life, open_session};
 
@@ -145,7 +146,7 @@ impl Session {
 
     /// Whether the group checks the permissions of this mount.
     pub(crate) const fn is_of_user(&self) -> bool {
-        self.own.user.is_some()
+        self.own.is_user
     }
 
     /// Where this mount begins: the root, or the directory of its token.

@@ -115,6 +115,8 @@ pub enum KeyRequest {
     Renew(MemberKey),
     /// For administrators.
     Observe(super::observe::Question),
+    /// The secret of an S3 key, for hosts and administrators. Every server answers.
+    S3Secret(TokenId),
 }
 
 /// A change that an administrator asks the key service for.
@@ -182,6 +184,7 @@ pub enum KeyResponse {
     /// An empty piece ends it.
     Backup(Vec<u8>),
     Backups(KnownBackups),
+    S3Secret(super::members::Confidential),
 }
 
 /// The KEKs of one volume.

@@ -220,6 +220,8 @@ pub enum MetaRequest {
     },
     Snapshots(SnapshotQuery),
     Paused(Paused),
+    Transaction(super::transaction::TransactionRequest),
+    Gateway(super::gateway::GatewayRequest),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -345,6 +347,8 @@ pub enum MetaResponse {
     /// For a clone: its own capability, and those for its bases.
     Capabilities(Vec<Capability>),
     Base(crate::clone::BaseId, super::clones::BaseAge),
+    Transaction(super::transaction::TransactionAnswer),
+    Gateway(super::gateway::GatewayAnswer),
 }
 
 impl MetaResponse {

@@ -90,6 +90,8 @@ pub struct ClusterStatus {
     /// Servers and mounts that are farther from a server than dfs supports; at most
     /// [`SLOW_LINKS_MAX`].
     pub slow_links: Vec<(NodeName, Link)>,
+    /// Those that have reported to this leader.
+    pub gateways: Vec<super::gateway::GatewayStatus>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -99,6 +99,17 @@ pub enum Update {
     ChangeSnapshots(SnapshotChange),
     // Mounts and users.
     KeepBase(super::clones::BaseRequest),
+    /// Users may ask for bearer tokens, administrators for both kinds.
+    IssueGatewayToken(super::gateway::GatewayToken),
+    // Hosts and administrators.
+    /// A session of the user whose token it is. The gateway has checked the caller's proof.
+    OpenGatewaySession {
+        label: String,
+        token: TokenId,
+    },
+    // Administrators.
+    /// `None` removes the override.
+    SetRate(super::gateway::Limited, Option<super::gateway::Rate>),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

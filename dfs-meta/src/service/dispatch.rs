@@ -165,6 +165,8 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             events::read(shared, (peer, token.as_deref()), query, (wait(wait_ms), time)).await
         }
         MetaRequest::Feeds => events::feeds(shared).await,
+        MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
+        MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,
         MetaRequest::Snapshots(query) => snapshots::answer(shared, query).await,
         MetaRequest::Paused(paused) => shared
             .leases(|table, _| table.note_paused(paused))

@@ -96,6 +96,9 @@ pub(super) struct Shared {
     pub(super) storage: Arc<dyn StorageCaller>,
     /// Damage that this server found on its disk when it started.
     pub(super) damage: Vec<MetaDamage>,
+    pub(super) transactions: Mutex<super::grants::transactions::Transactions>,
+    pub(super) locks_freed: tokio::sync::Notify,
+    pub(super) gateways: Mutex<super::access::buckets::Gateways>,
 }
 
 impl std::fmt::Debug for Shared {

@@ -24,12 +24,20 @@ pub(super) async fn answer(
     let by = Requester { name: peer, id };
     let command = match what {
         Update::OpenSession { label, token } => {
-            let token = match token {
-                Some(text) => Some(tokens::shown(shared, peer, &text).await?),
-                None => None,
+            let grounds = match token {
+                Some(text) => {
+                    let (id, token) = tokens::shown(shared, peer, &text).await?;
+                    sessions::Grounds::Token(id, token)
+                }
+                None => sessions::Grounds::Certificate,
             };
-            return sessions::open(shared, by, label, token, time).await;
+            return sessions::open(shared, by, label, grounds, time).await;
         }
+        Update::OpenGatewaySession { label, token } => {
+            return sessions::open(shared, by, label, sessions::Grounds::Gateway(token), time).await;
+        }
+        Update::IssueGatewayToken(request) => return tokens::issue_for_gateways(shared, by, request, time).await,
+        Update::SetRate(whose, rate) => CommandKind::SetRate(whose, rate),
         Update::Allow(request) => return volumes::allow(shared, by, request, time).await,
         Update::IssueToken { request, within } => return tokens::issue(shared, by, request, within, time).await,
         Update::RevokeToken(token) => return tokens::revoke(shared, by, token, time).await,

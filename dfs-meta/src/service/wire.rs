@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use dfs_common::config::Pacing;
 use dfs_common::wire::Lane;
+use dfs_common::wire::gateway::GatewayRequest;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, Once, Update};
 use dfs_common::wire::namespace::NamespaceOp;
@@ -86,6 +87,8 @@ impl Service for Requests {
             | MetaRequest::Usage { .. }
             | MetaRequest::Snapshots(_)
             | MetaRequest::Report { .. }
+            | MetaRequest::Transaction(_)
+            | MetaRequest::Gateway(GatewayRequest::Identify(_))
             | MetaRequest::Consensus { .. } => (Class::Short, 0),
             _ => (Class::Upkeep, 0),
         };
@@ -97,7 +100,10 @@ impl Service for Requests {
             answer_bytes: directories.saturating_mul(PAGE_BYTES),
             waits: matches!(
                 request,
-                MetaRequest::Routing { .. } | MetaRequest::Recalls(_) | MetaRequest::FileEvents { wait_ms: 1.., .. }
+                MetaRequest::Routing { .. }
+                    | MetaRequest::Recalls(_)
+                    | MetaRequest::Transaction(_)
+                    | MetaRequest::FileEvents { wait_ms: 1.., .. }
             ),
         }
     }

@@ -174,7 +174,12 @@ impl Capabilities {
             _ => return,
         };
         let known = self.0.lock();
-        let capability = data.and_then(|data| known.files.peek(&(user, data))?.values().max_by_key(|it| it.epoch));
+        // The capability for a base names the volume of its clone.
+        let own = data
+            .and_then(|data| known.files.peek(&(user, data)))
+            .into_iter()
+            .flat_map(|all| all.values());
+        let capability = own.filter(|it| it.snapshot.is_none()).max_by_key(|it| it.epoch);
         *volume = capability.map_or(VolumeId::UNKNOWN, |it| it.volume);
     }
 

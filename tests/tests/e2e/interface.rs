@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 66] = [
+const HEALTHY: [(&str, &str); 71] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -31,6 +31,7 @@ const HEALTHY: [(&str, &str); 66] = [
     ("chain list", ""),
     ("chain show", "1"),
     ("chain watch", "--once"),
+    ("clone", "mnt/project/plan mnt/project/clone-$RANDOM$$"),
     ("compliance report", "--since 1h"),
     ("dev ps", "--data data"),
     ("du", "mnt/project"),
@@ -61,6 +62,9 @@ const HEALTHY: [(&str, &str); 66] = [
     ("risk", "--live"),
     ("role list", ""),
     ("role show", "engineer"),
+    ("s3 key add", "alice"),
+    ("s3 key list", ""),
+    ("s3 limit list", ""),
     ("scrub start", "--wait"),
     ("scrub status", ""),
     ("service list", ""),
@@ -75,6 +79,7 @@ const HEALTHY: [(&str, &str); 66] = [
     ("token list", ""),
     ("top", "--once"),
     ("trash list", "mnt"),
+    ("txn list", ""),
     ("user list", ""),
     ("user show", "alice"),
     ("verify", "mnt/files/text"),
@@ -174,7 +179,11 @@ fn json_has_the_fields_of_every_release() {
     let check = |(verb, arguments): (&str, &str)| {
         // Some verbs show only what happens while they look.
         let work = "(for _ in 1 2 3 4 5; do echo x > mnt/busy; sync mnt/busy; sleep 0.2; done) &";
-        let work = if ["profile", "top"].contains(&verb) { work } else { "" };
+        let work = match verb {
+            "profile" | "top" => work,
+            "txn list" => "dfs txn run --lock mnt/project -- sleep 1 & sleep 0.7;",
+            _ => "",
+        };
         check_json(verb, || {
             sh(&cluster, &format!("{work} dfs {verb} {arguments} -o json; wait"))
         });

@@ -5,7 +5,7 @@ use dfs_common::wire::namespace::{
 };
 use dfs_common::{InodeId, Permissions, TrashId, ValidName};
 
-use super::refusal::{Refusal, Rule};
+use super::refusal::{Lack, Refusal, Rule};
 use super::view::View;
 use super::{Checker, SET_ID};
 use crate::acl::is_acl;
@@ -148,11 +148,42 @@ impl<V: View> Checker<'_, V> {
                 self.need_owner("set an access list of", *inode, shares)
             }
             NamespaceOp::Lock { inode, .. } => self.need_lock(*inode),
-            // These only end what the session has.
-            NamespaceOp::Unlock { .. } | NamespaceOp::ReturnLocks { .. } | NamespaceOp::ReturnHolds { .. } => Ok(()),
+            // These only end what the session has. The steps of a transaction are checked one by one.
+            NamespaceOp::Unlock { .. }
+            | NamespaceOp::ReturnLocks { .. }
+            | NamespaceOp::ReturnHolds { .. }
+            | NamespaceOp::Atomic(_) => Ok(()),
             NamespaceOp::Restore { id, parent, .. } => self.may_restore(*id, *parent),
+
             _ => Err(self.not_permitted(Rule::ForHosts)),
         }
+    }
+
+    /// New content for a file needs what a write to it needs. The directory must let the user add
+    /// names, since the file is replaced.
+    pub(crate) fn may_put(&self, directory: InodeId, old: Option<InodeId>) -> OpResult<()> {
+        self.may_add(directory)?;
+        match old {
+            Some(old) if !self.rights(old, &self.view.inode(old)?)?.write => {
+                Err(self.denied("write to", old, Lack::Writing))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whoever may write may also clear away the parts of their own uploads.
+    pub(crate) fn may_discard(&self, parent: InodeId, name: &ValidName) -> OpResult<()> {
+        self.may_add(parent)?;
+        match self.may_remove(parent, name, WRITE)? {
+            Some((_, row)) if !self.owns(&row) => self.may_remove(parent, name, Permissions::DELETE).map(drop),
+            _ => Ok(()),
+        }
+    }
+
+    /// The file loses its name and its permissions.
+    pub(crate) fn may_give_content(&self, directory: InodeId, inode: InodeId) -> OpResult<()> {
+        self.may_add(directory)?;
+        self.need_owner("move", inode, Permissions::READ.union(WRITE))
     }
 
     pub(crate) fn may_list_trash(&self, top: InodeId) -> OpResult<()> {

@@ -22,9 +22,9 @@ use dfs_common::actor::{Actor, Scope};
 use dfs_common::wire::namespace::{AccessExplained, Attributes};
 use dfs_common::{ErrorCode, InodeId, Permissions, Rights, SessionId, User};
 
+use self::view::View;
 use refusal::{Lack, Refusal};
-pub(crate) use view::governing;
-use view::{Stored, View};
+pub(crate) use view::{Stored, governing};
 
 use crate::acl::{ACCESS, Acl, CAPABILITY};
 use crate::name_hash::NameHash;
@@ -185,7 +185,9 @@ impl<'a, V: View> Checker<'a, V> {
 
     /// Whether the inode is the directory of the user's token or in it, or there is no token.
     fn is_in_scope(&self, inode: InodeId) -> OpResult<bool> {
-        let Some(scope) = self.scope else { return Ok(true) };
+        let Some(scope) = self.scope.filter(|scope| scope.directory != Scope::EVERYWHERE) else {
+            return Ok(true);
+        };
         let mut at = Some(inode);
         for _ in 0..DEPTH_MAX {
             match at {

@@ -9,6 +9,7 @@ mod length;
 mod link;
 mod lock;
 pub(crate) mod rename;
+mod replace;
 mod share;
 pub(crate) mod trash;
 mod unlink;
@@ -19,6 +20,7 @@ use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 pub(crate) use hold::hold_existing;
 pub(crate) use length::found_length;
 pub(crate) use lock::{end_session as end_locks, list as list_locks, test as test_lock};
+pub(crate) use replace::replace;
 
 pub(crate) use trash::empty as empty_trash;
 
@@ -90,6 +92,8 @@ pub(crate) fn apply<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, op: &Name
             cut,
         } => length::set_length(tx, *inode, *length_bytes, *mtime, *cut),
         NamespaceOp::Share { inode, share } => share::share(tx, *inode, share),
+        // See `crate::atomic`.
+        NamespaceOp::Atomic(_) => Err(crate::refusal::Refusal::NotFromRows.into()),
         NamespaceOp::CommitWrite { inode, commit } => length::commit_write(tx, *inode, commit),
         NamespaceOp::SetXattr { inode, name, value, .. } if is_acl(name) => acl::set(tx, *inode, name, value),
         NamespaceOp::SetXattr {

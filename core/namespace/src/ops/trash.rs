@@ -3,6 +3,7 @@
 //!
 //! Invariant: an inode is in the trash, or an orphan, or has a name.
 
+use dfs_common::clone::Layers;
 use dfs_common::trash::TrashId;
 use dfs_common::wire::namespace::{NamespaceChange, WrappedKey};
 use dfs_common::{InodeId, Timestamp, ValidName, VolumeId};
@@ -11,7 +12,7 @@ use super::create::check_key;
 use super::link::check_room;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
-use crate::rows::{Body, Counters, InodeRow, OrphanRow, XattrRow};
+use crate::rows::{Body, CloneRow, Counters, InodeRow, OrphanRow, XattrRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::{Transaction, forget_inode, get_inode};
 use crate::volumes::{self, VolumeRow};
@@ -61,6 +62,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
             key.clone_from(wrapped);
             row.volume = directory.volume;
         }
+        move_claims(tx, inode, &row)?;
     } else {
         inode = tx.new_inode()?.0;
         copy_xattrs(tx, id.inode, inode)?;
@@ -101,7 +103,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
 
 /// Gives the new inode a copy of the old one's own access list, which may be removed with the old
 /// inode.
-fn keep_access_list<S: Rows + ?Sized>(
+pub(super) fn keep_access_list<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     row: &mut InodeRow,
     (from, to): (InodeId, InodeId),
@@ -115,7 +117,11 @@ fn keep_access_list<S: Rows + ?Sized>(
     Ok(())
 }
 
-fn copy_xattrs<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, from: InodeId, to: InodeId) -> OpResult<()> {
+pub(super) fn copy_xattrs<S: Rows + ?Sized>(
+    tx: &mut Transaction<'_, '_, S>,
+    from: InodeId,
+    to: InodeId,
+) -> OpResult<()> {
     let (first, end) = keys::xattrs(from);
     // The limit on the size of an inode's attributes also bounds their number.
     for (key, value) in tx.rows.scan(&first, &end, usize::MAX)? {
@@ -144,6 +150,18 @@ pub(crate) fn empty<S: Rows + ?Sized>(
         counters.orphans += 1;
     } else {
         forget_inode(rows, id.inode)?;
+    }
+    Ok(())
+}
+
+/// A claim names the volume whose snapshots may show its base, and a restore can change the volume.
+fn move_claims<S: Rows + ?Sized>(tx: &mut Transaction<'_, '_, S>, inode: InodeId, row: &InodeRow) -> OpResult<()> {
+    let claim = CloneRow {
+        volume: row.volume,
+        since: tx.now(),
+    };
+    for base in row.layers().into_iter().flat_map(Layers::bases) {
+        tx.rows.put(keys::clone(base, inode), store::encode(&claim)?);
     }
     Ok(())
 }

@@ -21,7 +21,12 @@ use crate::{ops, volumes};
 impl<S: Store> Applier<'_, S> {
     pub(super) fn open_host_session(&mut self, label: &str, (time, asker): Ask) -> Result<Outcome, StoreError> {
         let client = asker.unwrap_or(NodeName::new(Role::Client, 0));
-        Ok(Outcome::SessionOpened(self.open_session(label, client, None, time)?))
+        Ok(Outcome::SessionOpened(self.open_session(
+            label,
+            (client, UserId::of(client)),
+            None,
+            time,
+        )?))
     }
 
     pub(super) fn open_user_session(
@@ -31,7 +36,7 @@ impl<S: Store> Applier<'_, S> {
         now: Timestamp,
     ) -> Result<Outcome, StoreError> {
         let before = self.counters;
-        let session = self.open_session(label, user.into(), token, now)?;
+        let session = self.open_session(label, (user.into(), Some(user)), token, now)?;
         match users::user_of(&self.rows, &self.counters, session) {
             Ok(_) => Ok(Outcome::SessionOpened(session)),
             Err(refused) => {
@@ -41,10 +46,10 @@ impl<S: Store> Applier<'_, S> {
         }
     }
 
-    fn open_session(
+    pub(super) fn open_session(
         &mut self,
         label: &str,
-        client: NodeName,
+        (client, user): (NodeName, Option<UserId>),
         token: Option<TokenId>,
         now: Timestamp,
     ) -> Result<SessionId, StoreError> {
@@ -53,7 +58,7 @@ impl<S: Store> Applier<'_, S> {
             label: label.to_owned(),
             opened_at: now,
             answered_below: SequenceNumber(0),
-            user: UserId::of(client),
+            user,
             token,
             client,
             purged_data: 0,

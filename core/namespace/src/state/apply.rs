@@ -227,6 +227,14 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::KeepBase(new) => self.keep_base(new, time),
             CommandKind::ReleaseBases(claims) => self.release_bases(claims, time),
             CommandKind::CollectSnapshots => self.collect_snapshots(),
+            CommandKind::IssueGatewayToken {
+                id,
+                by,
+                request,
+                signer,
+            } => self.issue_gateway_token((*id, *by), request, signer, time),
+            CommandKind::OpenGatewaySession { label, token } => self.open_gateway_session(label, *token, ask),
+            CommandKind::SetRate(whose, rate) => self.set_rate(whose, *rate),
             CommandKind::By { .. } | CommandKind::Once { .. } => {
                 Ok(Outcome::Administered(Err(ErrorCode::BadMessage.into())))
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_IN_FLIGHT, Premise, Reservation, Shown};
-use dfs_common::wire::namespace::NamespaceChange;
+use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 use dfs_common::{Error, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, SessionId, Timestamp};
 
 use super::applier::Applier;
@@ -17,7 +17,7 @@ use crate::obstacle::{Obstacle, OpError};
 use crate::rows::HoldRow;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::is_valid;
-use crate::{change, conditions};
+use crate::{atomic, change, conditions};
 
 /// Most inode numbers in one reservation. If one command could take all, the last number would be
 /// given out again and again.
@@ -162,6 +162,7 @@ impl<S: Store> Applier<'_, S> {
 
     /// Applies a change exactly once: its answer is committed with its rows, and a retry gets that
     /// answer.
+    #[expect(clippy::too_many_lines, reason = "the order of its checks is the point")]
     pub(super) fn change(
         &mut self,
         request: &ChangeRequest,
@@ -219,28 +220,34 @@ impl<S: Store> Applier<'_, S> {
             }
             Condition::Premise(_) | Condition::Format15 => Ok(context),
         };
-        let done = checked
-            .and_then(|context| change::change(&mut self.rows, &mut self.counters, self.hasher, context, &request.op));
+        let mut effects = Vec::new();
+        let done = checked.and_then(|context| {
+            let (rows, counters) = (&mut self.rows, &mut self.counters);
+            let NamespaceOp::Atomic(transaction) = &request.op else {
+                return change::change(rows, counters, self.hasher, context, &request.op);
+            };
+            let committed = atomic::apply(rows, counters, self.hasher, context, transaction)?;
+            committed.check_claimed(transaction)?;
+            effects = committed.effects;
+            Ok(NamespaceChange::Done)
+        });
         let done = done.and_then(|change| self.check_volume_stays(&change).map(|()| change));
+        if done.is_err() {
+            self.rows.discard();
+            self.counters = before;
+        }
         let answer = match done {
             Ok(change) => Ok(change),
             Err(OpError::Store(error)) => return Err(error),
-            Err(OpError::Obstructed(obstacle)) => {
-                self.rows.discard();
-                self.counters = before;
-                return Ok(Done::Obstructed(obstacle));
-            }
-            Err(OpError::Answer(error)) => {
-                self.rows.discard();
-                self.counters = before;
-                Err(error)
-            }
+            Err(OpError::Obstructed(obstacle)) => return Ok(Done::Obstructed(obstacle)),
+            Err(OpError::Answer(error)) => Err(error),
         };
         // An answer that asks for a retry is not remembered.
         let is_final = answer
             .as_ref()
             .map_or_else(|error| error.retry_class() == RetryClass::Fatal, |_| true);
         if is_final && let Some(record) = self.audit.begin_change((time, &session), actor.as_ref(), request) {
+            self.record_commit(&record, (&request.op, effects), events)?;
             self.record_change(record, (&request.op, &answer), events)?;
         }
         if is_final && !planted::is(Bug::NameDedupeForgets) {

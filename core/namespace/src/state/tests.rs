@@ -1,6 +1,7 @@
 //! Tests of the replicated state: exactly-once changes, sessions, determinism, exports and formats.
 
 mod access;
+mod atomic;
 mod audit;
 mod clones;
 mod conditions;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use dfs_common::actor::{Actor, Scope};
 use dfs_common::token::TOKEN_MAX_SECONDS;
+use dfs_common::wire::gateway::Proof;
 use dfs_common::wire::members::MemberKey;
 use dfs_common::{
     ErrorCode, Permissions, PrincipalName, Reason, SessionId, Timestamp, Token, TokenId, TokenInfo, TokenRequest, User,
@@ -176,13 +177,31 @@ pub(super) fn issue<S: Rows + ?Sized>(
         until: within.map_or(until, |within| within.until.min(until)),
         within: new.within,
     };
-    rows.put(keys::token(new.id), store::encode(&token)?);
-    counters.tokens += 1;
-    if !new.signer.is_empty() && rows.get(&keys::SIGNER)?.is_none() {
-        let key = new.signer.to_vec();
-        rows.put(keys::SIGNER.to_vec(), store::encode(&SignerRow { key })?);
-    }
+    record(rows, counters, (new.id, &token), (&user, new.signer))?;
     Ok((token, user))
+}
+
+/// `signer` is a key to sign with, if there is none yet.
+pub(super) fn record<S: Rows + ?Sized>(
+    rows: &mut Overlay<'_, S>,
+    counters: &mut Counters,
+    (id, token): (TokenId, &Token),
+    (user, signer): (&User, &[u8]),
+) -> OpResult<()> {
+    check_number(rows, (token.user, user))?;
+    rows.put(keys::token(id), store::encode(token)?);
+    counters.tokens += 1;
+    if !signer.is_empty() && rows.get(&keys::SIGNER)?.is_none() {
+        rows.put(
+            keys::SIGNER.to_vec(),
+            store::encode(&SignerRow { key: signer.to_vec() })?,
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn ended(id: TokenId) -> OpError {
+    TokenError::Ended(id).into()
 }
 
 /// Checks whether there is room for another token of this user.
@@ -238,10 +257,11 @@ pub(super) fn drop_expired<S: Rows + ?Sized>(
 
 fn forget<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, counters: &mut Counters, id: TokenId) {
     rows.delete(keys::token(id));
+    rows.delete(keys::proof(id));
     counters.tokens = counters.tokens.saturating_sub(1);
 }
 
-fn all<R: Rows + ?Sized>(rows: &R) -> Result<Vec<(TokenId, Token)>, StoreError> {
+pub(super) fn all<R: Rows + ?Sized>(rows: &R) -> Result<Vec<(TokenId, Token)>, StoreError> {
     let (from, to) = keys::tokens();
     let found = rows.scan(&from, &to, TOKENS_MAX)?;
     let decode = |(key, value): &(Vec<u8>, Vec<u8>)| {
@@ -276,7 +296,7 @@ impl<S: Store> State<S> {
         store::get(&self.store, &keys::token(id))
     }
 
-    /// Every token, or those that a user has given or holds.
+    /// Every token, or those that a user has given or holds. S3 keys have a list of their own.
     pub fn tokens(&self, of: Option<UserId>) -> Result<Vec<TokenInfo>, StoreError> {
         let name = |id| {
             let _cache = self.cache.read();
@@ -291,6 +311,9 @@ impl<S: Store> State<S> {
         let concerns = |token: &Token| of.is_none_or(|user| [token.user, token.holder].contains(&user));
         let mut infos = Vec::new();
         for (id, token) in found.into_iter().filter(|(_, token)| concerns(token)) {
+            if self.proof_of(id)? == Some(Proof::S3Key) {
+                continue;
+            }
             infos.push(TokenInfo {
                 id,
                 token,
@@ -304,6 +327,9 @@ impl<S: Store> State<S> {
 
     /// The path of a directory, as people write it.
     pub fn path_of(&self, directory: dfs_common::InodeId) -> Result<String, StoreError> {
+        if directory == Scope::EVERYWHERE {
+            return Ok("/".to_owned());
+        }
         let Some(path) = self.path_of_directory(directory)? else {
             return Ok("(removed)".to_owned());
         };

@@ -131,7 +131,7 @@ impl Audit {
         omitted: u64,
     ) -> Result<Outcome, StoreError> {
         for denial in denials {
-            let by = actor(rows, Some(denial.asker))?;
+            let by = actor(rows, Some(acting_in(rows, denial.asker, denial.session)?))?;
             let places = denial.places.iter();
             let mut places = places.map(|(directory, name)| RecordedPlace::new(*directory, name.as_bytes()));
             self.push(&Record {
@@ -158,7 +158,11 @@ impl Audit {
         opens: &[Open],
     ) -> Result<Outcome, StoreError> {
         for open in opens {
-            let by = match (actor(rows, Some(open.asker))?, open.uid, UserId::of(open.asker)) {
+            let by = match (
+                actor(rows, Some(acting_in(rows, open.asker, open.session)?))?,
+                open.uid,
+                UserId::of(open.asker),
+            ) {
                 (Actor::Certificate(host), Some(uid), _) => Actor::Local { host, uid },
                 (Actor::User(name), Some(uid), Some(id)) if profile(rows, id)?.kind.map().is_some() => {
                     on_host(&name, uid)
@@ -221,4 +225,13 @@ fn change_row<S: Rows + ?Sized>(
     change(&mut row);
     rows.put(keys::AUDIT.to_vec(), store::encode(&row)?);
     Ok(())
+}
+
+/// A gateway asks in the name of the user whose session it is.
+fn acting_in<R: Rows + ?Sized>(rows: &R, asker: NodeName, session: SessionId) -> Result<NodeName, StoreError> {
+    let row: Option<SessionRow> = store::get(rows, &keys::session(session))?;
+    Ok(row
+        .filter(|row| row.client == asker)
+        .and_then(|row| row.user)
+        .map_or(asker, NodeName::from))
 }

@@ -26,6 +26,8 @@
 //! | `m` 0x14 | all feeds |
 //! | `m` 0x15 | the next snapshot's number, and the revision of their list |
 //! | `m` 0x16 | schedules of snapshots, the state of backups, and that of a standby |
+//! | `m` 0x17 | the rate limits of gateways |
+//! | `J` id(16) | how the holder of that token proves it to a gateway |
 //! | `Z` snapshot(8) | a snapshot |
 //! | `S` volume(4) key snapshot(4) | the row with that key as the snapshot has it, if any |
 //! | `U` snapshot(4) key | empty: there is such a saved row |
@@ -102,6 +104,7 @@ pub const EVENTS: [u8; 2] = [b'm', 0x13];
 pub const FEEDS: [u8; 2] = [b'm', 0x14];
 pub const SNAPSHOT_HEAD: [u8; 2] = [b'm', 0x15];
 pub const PROTECTION: [u8; 2] = [b'm', 0x16];
+pub const RATES: [u8; 2] = [b'm', 0x17];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];
@@ -313,6 +316,10 @@ pub fn inode_allowances(volume: VolumeId) -> (Vec<u8>, Vec<u8>) {
 
 pub fn token(id: TokenId) -> Vec<u8> {
     [&[b'j'][..], &id.0].concat()
+}
+
+pub fn proof(id: TokenId) -> Vec<u8> {
+    [&[b'J'][..], &id.0].concat()
 }
 
 /// All tokens.

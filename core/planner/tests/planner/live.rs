@@ -67,6 +67,7 @@ fn cluster(storage: u32, machine: impl Fn(u32) -> u8) -> ClusterStatus {
         overdue: Vec::new(),
         late_feeds: std::collections::BTreeMap::new(),
         slow_links: Vec::new(),
+        gateways: Vec::new(),
     }
 }
 

@@ -34,21 +34,39 @@ const HOLDS_FOR_ONE: u32 = 5;
 /// one if the KEK was rotated.
 const KEY_RETRIES: u32 = 4;
 
+/// How a change gets to the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// Under a hold if possible, and with leases on what it changes.
+    Any,
+    /// At once, and without leases, which a commit would only have to recall.
+    Unleased,
+}
+
 impl Session {
     /// Makes one change, exactly once. If it is about a held inode, it is answered before the group
     /// is told; see [`Session::wait_reported`].
     ///
     /// Callers leave the key of a new file empty. It is made when the file's data id is known.
-    pub(crate) async fn change(
+    pub(crate) async fn change(&self, caller: Caller, op: NamespaceOp, deadline: Instant) -> Result<NamespaceChange> {
+        self.change_by(Route::Any, caller, op, deadline).await
+    }
+
+    async fn change_by(
         &self,
+        route: Route,
         caller: Caller,
         mut op: NamespaceOp,
         deadline: Instant,
     ) -> Result<NamespaceChange> {
+        let send = |op| match route {
+            Route::Any => self.change_within(None, caller, op, deadline),
+            Route::Unleased => Box::pin(self.change_unleased(caller, op, deadline)),
+        };
         if let Some((inode, _)) = op.new_key() {
             for _ in 0..KEY_RETRIES {
                 let outcome = match self.prepare_keys(inode, deadline).await {
-                    Ok(()) => self.change_within(None, caller, op.clone(), deadline).await,
+                    Ok(()) => send(op.clone()).await,
                     Err(error) => Err(error),
                 };
                 match &outcome {
@@ -65,7 +83,7 @@ impl Session {
             }
             self.prepare_keys(inode, deadline).await?;
         }
-        self.change_within(None, caller, op, deadline).await
+        send(op).await
     }
 
     /// Like [`Session::change`], but only while that hold lasts. Afterwards it fails with
@@ -183,18 +201,57 @@ impl Session {
     /// of open inodes is made: the group removes files without a name that no session has open.
     pub(crate) async fn create_unnamed(
         &self,
+        route: Route,
         caller: Caller,
         op: NamespaceOp,
         deadline: Instant,
     ) -> Result<Attributes> {
         let _no_report = self.reports.read().await;
         let deadline = deadline.min(Instant::now() + REPORT_WAITS);
-        match self.change(caller, op, deadline).await? {
+        match self.change_by(route, caller, op, deadline).await? {
             NamespaceChange::Entry { attributes, .. } => {
                 self.hold_new(attributes.inode);
                 Ok(attributes)
             }
             _ => Err(unexpected("the creation of a file")),
+        }
+    }
+
+    /// For a change that leaves nothing out of date here: the leader recalls what this session has of
+    /// it, like everybody else's.
+    pub(crate) async fn change_unleased(
+        &self,
+        caller: Caller,
+        mut op: NamespaceOp,
+        deadline: Instant,
+    ) -> Result<NamespaceChange> {
+        self.ahead.wait_reported(deadline).await?;
+        loop {
+            let turn = self.turn(deadline).await?;
+            let session = turn.life.id;
+            if let Some((directory, key)) = op.new_key() {
+                *key = self.keys.for_unnumbered(session, directory)?;
+            }
+            let request = MetaRequest::Change(self.request(&turn, caller, &op, (None, None)));
+            let answer = self
+                .leader
+                .ask_noting_repeats(&request, deadline, Duration::ZERO, &|| describe(&op))
+                .await?;
+            let outcome = match answer.response {
+                MetaResponse::Change(answer) => answer.outcome,
+                MetaResponse::Failed(error) => Err(error),
+                _ => Err(unexpected("a change")),
+            };
+            match outcome {
+                Err(error) if error.code == ErrorCode::SessionExpired => {
+                    self.renewed(session, deadline).await?;
+                    // The files that a commit names were those of the ended session.
+                    if answer.repeated || op.new_key().is_none() {
+                        return Err(error.context(format!("{}: may or may not have taken effect", describe(&op))));
+                    }
+                }
+                outcome => return outcome,
+            }
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{MetaResponse, Update};
-use dfs_common::{InodeId, MappedHost, Result, SessionId, UserId, VolumeId};
+use dfs_common::{InodeId, MappedHost, Result, SessionId, TokenId, VolumeId};
 use dfs_net::wall_clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -22,8 +22,10 @@ pub(crate) struct Introduction {
     /// Host and mount point, for people.
     pub(crate) label: String,
     pub(crate) token: Option<String>,
-    /// Whose certificate it has. `None`: a host's or an administrator's.
-    pub(crate) user: Option<UserId>,
+    /// The group checks its permissions.
+    pub(crate) is_user: bool,
+    /// A gateway acts for the holder of this token.
+    pub(crate) visitor: Option<TokenId>,
 }
 
 /// One session, from its opening to its expiry.
@@ -50,9 +52,12 @@ pub(super) async fn open_session(
     let sent_ms = leader.lease_now_ms();
     let asked = wall_clock();
     let label = own.label.clone();
-    let request = Update::OpenSession {
-        label,
-        token: own.token.clone(),
+    let request = match own.visitor {
+        Some(token) => Update::OpenGatewaySession { label, token },
+        None => Update::OpenSession {
+            label,
+            token: own.token.clone(),
+        },
     }
     .once();
     let what = || "opening a session".to_owned();

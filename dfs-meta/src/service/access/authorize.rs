@@ -2,9 +2,11 @@
 //! before anything else in the request is examined.
 
 use dfs_common::wire::audit::AuditRequest;
+use dfs_common::wire::gateway::GatewayRequest;
 use dfs_common::wire::health::HealthRequest;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, Update};
+use dfs_common::wire::transaction::TransactionRequest;
 use dfs_common::{Error, NodeName, Role, UserId};
 
 use crate::service::request_error::RequestError;
@@ -21,7 +23,8 @@ const fn purpose(request: &MetaRequest) -> &'static str {
         MetaRequest::Reserve { .. } | MetaRequest::Release(_) | MetaRequest::AllowInodes(_) | MetaRequest::Hold(_) => {
             "hold inodes"
         }
-        MetaRequest::AwaitedLock(_) => "lock files",
+        MetaRequest::AwaitedLock(_) | MetaRequest::Transaction(_) => "lock files",
+        MetaRequest::Gateway(_) => "run a gateway",
         MetaRequest::WriteLease(_) | MetaRequest::Paused(_) => "write to files",
         MetaRequest::Snapshots(_) => "run commands about snapshots",
         MetaRequest::Running { .. } => "run programs",
@@ -68,6 +71,7 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::Tokens
             | MetaRequest::TokenKeys
             | MetaRequest::Audit(AuditRequest::Refused { .. })
+            | MetaRequest::Transaction(TransactionRequest::Claim(_) | TransactionRequest::End(_))
             | MetaRequest::Routing { .. }
     )
 }
@@ -107,6 +111,13 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Sessions
             | MetaRequest::Leases { .. }
             | MetaRequest::Health(HealthRequest::Events { .. })
+            | MetaRequest::Transaction(_)
+            | MetaRequest::Gateway(
+                GatewayRequest::Identify(_)
+                    | GatewayRequest::Borrow(_)
+                    | GatewayRequest::Report(_)
+                    | GatewayRequest::Leave(_)
+            )
             | MetaRequest::Status
     )
 }
@@ -127,7 +138,8 @@ fn audience_of_update(peer: NodeName, update: &Update) -> (&'static str, bool, &
         Update::OpenSession { token: None, .. } => for_mounts("open a session"),
         Update::OpenSession { token: Some(_), .. } => for_users("open a session"),
         Update::Allow(_) | Update::KeepBase(_) => for_mounts("write to files"),
-        Update::IssueToken { .. } | Update::RevokeToken(_) => for_users("use tokens"),
+        Update::OpenGatewaySession { .. } => for_hosts("run a gateway"),
+        Update::IssueGatewayToken(_) | Update::IssueToken { .. } | Update::RevokeToken(_) => for_users("use tokens"),
         Update::ResolveConflict { .. } => for_hosts("list and resolve conflicts"),
         Update::EmptyTrash(_) => for_hosts("empty the trash"),
         Update::RecordKeyEvent { .. } => ("manage the keys of files", peer.role == Role::Keys, "key servers"),

@@ -25,13 +25,15 @@ fn is_read_only(shared: &Shared, peer: NodeName) -> bool {
 
 pub(crate) fn check(shared: &Shared, peer: NodeName, request: &MetaRequest) -> Result<()> {
     let changes = match request {
-        MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => !matches!(
-            change.op,
-            NamespaceOp::Lock { .. }
-                | NamespaceOp::Unlock { .. }
-                | NamespaceOp::ReturnLocks { .. }
-                | NamespaceOp::ReturnHolds { .. }
-        ),
+        MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => {
+            !matches!(
+                change.op,
+                NamespaceOp::Lock { .. }
+                    | NamespaceOp::Unlock { .. }
+                    | NamespaceOp::ReturnLocks { .. }
+                    | NamespaceOp::ReturnHolds { .. }
+            ) && !matches!(&change.op, NamespaceOp::Atomic(atomic) if atomic.steps.is_empty())
+        }
         MetaRequest::WriteLease(request) => !request.wanted.is_empty(),
         MetaRequest::Changes(_) | MetaRequest::Hold(_) => true,
         MetaRequest::Update(once) => matches!(

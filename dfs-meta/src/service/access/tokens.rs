@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::gateway::{GATEWAY_HOLDER, GatewayToken, Proof};
 use dfs_common::{
     Error, ErrorCode, NodeName, Reason, Result, Role, SessionId, Token, TokenId, TokenRequest, User, UserId,
 };
@@ -30,8 +31,7 @@ impl Reason for NotAsked {
 /// Verifies a token that its holder shows.
 pub(crate) async fn shown(shared: &Shared, peer: NodeName, text: &str) -> Result<(TokenId, Token)> {
     shared.consensus.read_barrier().await?;
-    let now = seconds(shared.clock.command_time().nanos);
-    let claims = verify(text, &public_keys(shared)?, shared.cluster, now)?;
+    let claims = verified(shared, text)?;
     if claims.cnf.kid != peer.to_string() {
         return Err(TokenError::OtherHolder(claims.cnf.kid).into());
     }
@@ -41,6 +41,11 @@ pub(crate) async fn shown(shared: &Shared, peer: NodeName, text: &str) -> Result
         giver: &claims.sub,
     })?;
     Ok((id, token))
+}
+
+pub(super) fn verified(shared: &Shared, text: &str) -> Result<Claims> {
+    let now = seconds(shared.clock.command_time().nanos);
+    Ok(verify(text, &public_keys(shared)?, shared.cluster, now)?)
 }
 
 fn signer(shared: &Shared) -> Result<Option<Signer>> {
@@ -70,19 +75,49 @@ pub(crate) async fn issue(
         Some(text) => Some(shown(shared, peer, &text).await?.0),
         None => None,
     };
-    let id = TokenId(dfs_crypto::key::fresh_secret()?[..16].try_into().unwrap_or_default());
-    let signs_here = shared.state.token_key()?.is_none();
-    let command = CommandKind::IssueToken {
+    let command = |id, signer| CommandKind::IssueToken {
         id,
         by: UserId::of(peer),
         within,
         request,
-        signer: if signs_here {
+        signer,
+    };
+    record(shared, by, command, time).await
+}
+
+pub(crate) async fn issue_for_gateways(
+    shared: &Arc<Shared>,
+    by: Requester,
+    request: GatewayToken,
+    time: Duration,
+) -> Result<MetaResponse> {
+    let command = |id, signer| CommandKind::IssueGatewayToken {
+        id,
+        by: UserId::of(by.name),
+        request,
+        signer,
+    };
+    record(shared, by, command, time).await
+}
+
+/// `command` gets the token's id, and a key to sign with if the cluster may need one.
+async fn record(
+    shared: &Arc<Shared>,
+    by: Requester,
+    command: impl FnOnce(TokenId, Vec<u8>) -> CommandKind,
+    time: Duration,
+) -> Result<MetaResponse> {
+    let peer = by.name;
+    let id = TokenId(dfs_crypto::key::fresh_secret()?[..16].try_into().unwrap_or_default());
+    let signs_here = shared.state.token_key()?.is_none();
+    let command = command(
+        id,
+        if signs_here {
             Signer::generate()?.to_vec()
         } else {
             Vec::new()
         },
-    };
+    );
     let until = Instant::now() + time;
     // A further copy gets the id that the first one has drawn.
     let (id, token, user) = match shared
@@ -90,10 +125,11 @@ pub(crate) async fn issue(
         .await?
     {
         (Outcome::TokenIssued(issued), _) => issued?,
+        (Outcome::Administered(Err(refused)), _) => return Err(refused),
         (other, _) => return Err(unexpected(&other)),
     };
     info!(%peer, %id, user = %user.name, inode = token.inode.0, permissions = %token.permissions, "a token is issued");
-    if !signs_here {
+    if !signs_here || shared.state.proof_of(id)? == Some(Proof::S3Key) {
         return Ok(MetaResponse::TokenRecorded(id));
     }
     let signer = signer(shared)?.ok_or_else(|| Error::from(ErrorCode::Internal))?;
@@ -112,7 +148,8 @@ pub(crate) async fn claims_for(shared: &Shared, asker: NodeName, id: TokenId) ->
         Some(user) => user == narrower.map_or(token.user, |within| within.holder),
         None => asker.role == Role::Admin,
     };
-    let Some(token) = token.filter(may) else {
+    let is_signable = shared.state.proof_of(id)? != Some(Proof::S3Key);
+    let Some(token) = token.filter(|token| is_signable && may(token)) else {
         let refusal = Error::from(NotAsked(id));
         shared.denials.keys(asker, None, &refusal);
         return Err(refusal);
@@ -136,7 +173,10 @@ fn claims(shared: &Shared, id: TokenId, token: &Token, user: &User) -> Result<Cl
         exp: seconds(token.until.nanos),
         jti: id.to_string(),
         cnf: Confirmation {
-            kid: NodeName::from(token.holder).to_string(),
+            kid: match shared.state.proof_of(id)? {
+                Some(_) => GATEWAY_HOLDER.to_owned(),
+                None => NodeName::from(token.holder).to_string(),
+            },
         },
     })
 }

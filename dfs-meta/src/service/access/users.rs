@@ -9,6 +9,7 @@ use dfs_common::wire::callback::CallbackKind;
 use dfs_common::wire::clones::BaseRequest;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Once, Update};
+use dfs_common::wire::transaction::{Claim, TransactionRequest};
 use dfs_common::{Capability, ErrorCode, Hold, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
 use dfs_lease::Restriction;
 use dfs_namespace::Obstacle;
@@ -76,6 +77,9 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         MetaRequest::CallBack(request) => Some(request.session),
         MetaRequest::CallbackDone(done) => Some(done.session),
         MetaRequest::Paused(paused) => Some(paused.session),
+        MetaRequest::Transaction(TransactionRequest::Claim(Claim { id, .. }) | TransactionRequest::End(id)) => {
+            Some(id.session)
+        }
         MetaRequest::AwaitedLock(awaited) => Some(awaited.lock.owner.session),
         _ => None,
     }

@@ -19,6 +19,7 @@ pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
     Some(match request {
         MetaRequest::Routing { .. }
         | MetaRequest::Recalls(_)
+        | MetaRequest::Transaction(_)
         | MetaRequest::Report { .. }
         | MetaRequest::FileEvents { .. } => return None,
         MetaRequest::Read { .. }
@@ -42,6 +43,7 @@ pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
             ..
         })
         | MetaRequest::CloseSession { .. }
+        | MetaRequest::Gateway(_)
         | MetaRequest::KeepAlive(_) => MetadataRequest::Session,
         MetaRequest::Heartbeat(_)
         | MetaRequest::Keys(dfs_common::wire::keys::KeyServerRequest::Report(..))
@@ -100,6 +102,12 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
             readings.set(Reading::FeedLagSeconds, lag_seconds.unwrap_or(0).into());
         }
         read_protection(shared, readings);
+        let gateways = shared.gateways.lock().status(leadership.term, shared.now_ms());
+        readings.set(Reading::Gateways, gateways.len() as f64);
+        readings.set(
+            Reading::GatewaysDown,
+            gateways.iter().filter(|it| it.is_down()).count() as f64,
+        );
         read_key_service(shared, engine.leadership.term, readings);
     }
 }

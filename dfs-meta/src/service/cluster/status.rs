@@ -275,6 +275,7 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         ports_taken,
         panicked,
         muted: recorded.muted(shared.clock.command_time()),
+        gateways: shared.gateways.lock().status(engine.leadership.term, shared.now_ms()),
     };
     status.locked_out = locked_out(shared, &status);
     status.unconfirmed = dfs_health::unconfirmed(&status, recorded.present(), soft.led_ms);

@@ -6,5 +6,6 @@ pub(crate) mod events;
 pub(crate) mod namespace;
 pub(crate) mod sessions;
 pub(super) mod snapshots;
+pub(crate) mod transactions;
 pub(crate) mod trash;
 pub(crate) mod volumes;

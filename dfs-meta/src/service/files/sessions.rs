@@ -18,12 +18,22 @@ use crate::service::shared::{Shared, unexpected};
 /// Longest session label.
 pub(crate) const LABEL_MAX_BYTES: usize = 1024;
 
-/// With a token, the session may do only what that allows.
+/// What a session may do.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Grounds {
+    /// All that its certificate allows.
+    Certificate,
+    /// What a token allows that belongs to its certificate.
+    Token(TokenId, Token),
+    /// What a token allows whose holder has called this gateway.
+    Gateway(TokenId),
+}
+
 pub(crate) async fn open(
     shared: &Shared,
     by: Requester,
     label: String,
-    token: Option<(TokenId, Token)>,
+    grounds: Grounds,
     time: Duration,
 ) -> Result<MetaResponse> {
     let peer = by.name;
@@ -43,18 +53,23 @@ pub(crate) async fn open(
     }
     info!(%peer, label, "a session opens");
     shared.begin_events(time).await?;
+    let token = match grounds {
+        Grounds::Token(id, token) => Some((id, token)),
+        _ => None,
+    };
     let root = token.as_ref().map_or(InodeId::ROOT, |(_, token)| token.inode);
     // With a token, a mapped host acts as the one user who gave it.
     let host = match UserId::of(peer).filter(|_| token.is_none()) {
         Some(user) => shared.state.mapped_host(user)?.map(Box::new),
         None => None,
     };
-    let command = match UserId::of(peer) {
-        Some(user) => {
+    let command = match (UserId::of(peer), grounds) {
+        (_, Grounds::Gateway(token)) => CommandKind::OpenGatewaySession { label, token },
+        (Some(user), _) => {
             let token = token.map(|(id, _)| id);
             CommandKind::OpenUserSession { label, user, token }
         }
-        None => CommandKind::OpenSession { label },
+        (None, _) => CommandKind::OpenSession { label },
     };
     match shared.propose(by.once(command), time).await? {
         Outcome::SessionOpened(session) if !shared.state.has_session(session)? => {

@@ -80,7 +80,7 @@ impl Drop for Claimed {
 }
 
 impl Shared {
-    fn lease_now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         self.clock.now().since(Moment::from_ms(0))
     }
 
@@ -114,7 +114,7 @@ impl Shared {
         if !leadership.is_self {
             return Err(not_leader());
         }
-        let now_ms = self.lease_now_ms();
+        let now_ms = self.now_ms();
         let mut table = self.caching.table.lock();
         if table.as_ref().is_none_or(|table| table.term() < leadership.term) {
             let live = self.state.sessions()?.into_iter().map(|info| info.session);
@@ -137,7 +137,7 @@ impl Shared {
     }
 
     fn end(&self, claim: &Claim) -> Option<ReadMark> {
-        let now_ms = self.lease_now_ms();
+        let now_ms = self.now_ms();
         let mut table = self.caching.table.lock();
         self.following(table.as_mut()?, |table| table.end(now_ms, claim))
     }

@@ -12,3 +12,4 @@ pub(crate) mod locks;
 pub(crate) mod obstacles;
 pub(crate) mod restrictions;
 pub(crate) mod silences;
+pub(crate) mod transactions;

@@ -4,6 +4,7 @@ use dfs_common::conflict::{ConflictId, Resolution};
 use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::audit::AuditSettings;
 use dfs_common::wire::clones::{BaseAge, BaseRequest};
+use dfs_common::wire::gateway::{GatewayToken, Limited, Proof, Rate};
 use dfs_common::wire::keys::KeyEvent;
 use dfs_common::wire::meta::{AllowanceRequest, NodeAction, Update};
 use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange, Unpaused};
@@ -41,6 +42,9 @@ const fn kind(update: &Update) -> usize {
         Update::CreateSnapshots(..) => 19,
         Update::ChangeSnapshots(_) => 20,
         Update::KeepBase(_) => 21,
+        Update::IssueGatewayToken(_) => 22,
+        Update::OpenGatewaySession { .. } => 23,
+        Update::SetRate(..) => 24,
     }
 }
 
@@ -172,6 +176,44 @@ impl Sent<'_> {
         assert!(matches!(kept, MetaResponse::Base(..)), "{kept:?}");
     }
 
+    async fn gateways(&mut self) {
+        let user = User {
+            name: "bob".parse().unwrap(),
+            uid: 1_600,
+            gid: 1_600,
+            groups: [].into(),
+            roles: [].into(),
+            disabled: false,
+        };
+        let request = GatewayToken {
+            proof: Proof::S3Key,
+            user: Some(user.name.clone()),
+            permissions: dfs_common::Permissions::ALL,
+            seconds: None,
+        };
+        self.send(
+            ADMIN,
+            Update::ChangePrincipals(PrincipalChange::Add(user, PrincipalKind::Person)),
+        )
+        .await;
+        let MetaResponse::TokenRecorded(token) = self.send(ADMIN, Update::IssueGatewayToken(request)).await else {
+            panic!("no key")
+        };
+        let opened = self
+            .send(
+                CLIENT,
+                Update::OpenGatewaySession {
+                    label: "gateway".into(),
+                    token,
+                },
+            )
+            .await;
+        assert!(matches!(opened, MetaResponse::SessionOpened { .. }), "{opened:?}");
+        self.done(Update::SetRate(Limited::Everybody, Some(Rate::Unlimited)))
+            .await;
+        self.done(Update::SetRate(Limited::Everybody, None)).await;
+    }
+
     async fn users(&mut self, inode: InodeId) {
         let user = User {
             name: "alice".parse().unwrap(),
@@ -289,7 +331,8 @@ async fn copies_of_every_update_change_nothing_more() {
         sent.done(Update::Revoke(CLIENT)).await;
         // As if the host had joined again.
         sent.send(CLIENT, open()).await;
-        assert_eq!(sent.kinds, (0..22).collect());
+        sent.gateways().await;
+        assert_eq!(sent.kinds, (0..25).collect());
 
         sent.repeat_all().await;
     };

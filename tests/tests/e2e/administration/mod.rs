@@ -5,11 +5,14 @@ mod backups_at_length;
 mod clones;
 mod codes;
 mod feed;
+mod gateway;
+mod gateway_at_length;
 mod key_servers;
 mod paths;
 mod snapshots;
 mod snapshots_at_length;
 mod text;
+mod transactions;
 
 use std::process::Command;
 

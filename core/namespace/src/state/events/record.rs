@@ -5,6 +5,7 @@ use dfs_common::wire::namespace::{FileKind, NamespaceChange, NamespaceOp, Rename
 use dfs_common::{Error, InodeId, Place};
 
 use super::{BYTES, Departure, EXCHANGES, EventSettings};
+use crate::atomic::Effect;
 use crate::audit::describe_change;
 use crate::command::Outcome;
 use crate::home::Home;
@@ -187,6 +188,40 @@ impl<S: Store> Applier<'_, S> {
             self.rows.delete(mark);
         }
         self.rows.keep();
+        Ok(())
+    }
+
+    /// The record of a transaction, followed at once by those of its changes.
+    pub(in crate::state) fn record_commit(
+        &mut self,
+        record: &Record<'_>,
+        (op, effects): (&NamespaceOp, Vec<Effect>),
+        events: Option<EventSettings>,
+    ) -> Result<(), StoreError> {
+        let NamespaceOp::Atomic(atomic) = op else { return Ok(()) };
+        let effects: Vec<_> = effects.into_iter().map(|(op, change)| (op, Ok(change))).collect();
+        if let Some(label) = atomic.label.as_ref().filter(|_| !effects.is_empty()) {
+            let mut records = 0;
+            for (op, answer) in &effects {
+                records += usize::from(match op {
+                    NamespaceOp::CommitWrite { inode, commit } => {
+                        commit.closes
+                            && events.is_some_and(|events| events.records_writes)
+                            && InodeRow::get(&self.rows, *inode)?.is_some_and(|row| row.nlink > 0)
+                    }
+                    _ => describe_change(record.clone(), op, answer).is_some(),
+                });
+            }
+            self.audit.push(&Record {
+                action: "transaction".into(),
+                inode: Some(atomic.root),
+                detail: format!("{label}: the next {records} records").into(),
+                ..record.clone()
+            });
+        }
+        for (op, answer) in &effects {
+            self.record_change(record.clone(), (op, answer), events)?;
+        }
         Ok(())
     }
 }

@@ -1,0 +1,48 @@
+//! Tries a commit without keeping it, to learn whose leases must be recalled.
+
+use dfs_common::wire::meta::ChangeRequest;
+use dfs_common::wire::transaction::Atomic;
+use dfs_common::{InodeId, Timestamp};
+
+use super::machine::State;
+use super::users::user_of;
+use crate::atomic;
+use crate::context::Context;
+use crate::obstacle::{Obstacle, answer_or_obstacle};
+use crate::store::{Overlay, Store};
+
+impl<S: Store> State<S> {
+    /// The inodes that the commit would change now, in ascending order. `None`: it would be refused.
+    pub fn rehearse(
+        &self,
+        request: &ChangeRequest,
+        atomic: &Atomic,
+        time: Timestamp,
+    ) -> Result<Option<Vec<InodeId>>, Obstacle> {
+        let cache = self.cache.read();
+        let (mut rows, mut counters) = (Overlay::new(&self.store), cache.counters);
+        let committed = user_of(&self.store, &counters, request.session).and_then(|user| {
+            let actor = user.map(|(_, actor)| actor.for_caller(request.caller));
+            let context = Context {
+                time,
+                hold: None,
+                is_late: false,
+                holds_in_volumes: true,
+                keeps_paths: true,
+                keeps_slots: true,
+                inode: None,
+                caller: actor
+                    .as_ref()
+                    .map_or(request.caller, |actor| actor.caller(request.caller)),
+                user: actor.as_ref(),
+                session: request.session,
+                purged_data: 0,
+                routing: &cache.routing,
+            };
+            atomic::apply(&mut rows, &mut counters, self.hasher.as_ref(), context, atomic)
+        });
+        Ok(answer_or_obstacle(committed)?
+            .ok()
+            .map(|committed| committed.changed.into_iter().collect()))
+    }
+}

@@ -1,0 +1,157 @@
+//! Runs a gateway in this process.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use dfs_client::fs::FileSystem;
+use dfs_common::wire::namespace::FileKind;
+use dfs_common::{ErrorCode, InodeId, Role};
+use dfs_gateway::{Edge, Gateway, GatewayOptions, Tls};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
+
+use crate::args::{GatewayArgs, TraceArgs};
+use crate::config::{self, Loaded};
+use crate::failure::{Code, Failure, Outcome};
+use crate::server::{lateness, metrics, moves, serve as server, swap};
+use crate::system::{daemon, process, runtime};
+use crate::{files, mounting};
+
+const RELOAD_EVERY: Duration = Duration::from_secs(10);
+
+/// Connections that wait to be accepted.
+const BACKLOG: u32 = 4_096;
+
+pub(crate) fn serve(arguments: &GatewayArgs, tracing: &TraceArgs) -> Outcome {
+    let loaded = config::find(&arguments.cluster)?;
+    mounting::client_options(&loaded, "gateway")?;
+    let pair = arguments
+        .tls_cert
+        .clone()
+        .zip(arguments.tls_key.clone())
+        .map(|(chain, key)| Pair { chain, key });
+    let tls = pair.as_ref().map(Pair::load).transpose()?;
+    let cache = mounting::open_cache(&arguments.near)?;
+    if arguments.own_session {
+        process::leave_session();
+    }
+    // A panic ends one request, and the others go on.
+    dfs_tasks::watch(|_| {});
+    let protection = swap::protect();
+    runtime::block_on(async {
+        let listener = listen(arguments.listen).with_context(|| format!("cannot listen on {}", arguments.listen))?;
+        let address = listener.local_addr()?;
+        let name = format!("{}/{address}", mounting::host_name());
+        metrics::begin_tracing(tracing, "gateway", &name);
+        lateness::watch(lateness::MOUNT_PAUSE);
+        let (descriptors, stop) = (runtime::raise_descriptors(), server::on_signal()?);
+        let edge = stop.run_until_cancelled(connect(loaded.clone(), address)).await;
+        let edge = edge.context("stopped before the cluster has answered")??;
+        if let Some(cache) = cache {
+            edge.use_cache(cache);
+        }
+        edge.set_domains(arguments.near.rack.clone(), arguments.near.site.clone());
+        let prepared = async {
+            let options = GatewayOptions {
+                name: name.clone(),
+                root: find_root(&edge, &arguments.root).await?,
+                region: arguments.region.clone(),
+                domain: arguments.domain.clone(),
+                umask: arguments.umask,
+                tls: tls.clone(),
+                is_behind_tls: arguments.behind_tls,
+                grace: arguments.grace,
+            };
+            let gateway = Gateway::new(Arc::clone(&edge), options)?;
+            gateway.report().await.map_err(Failure::plain)?;
+            Outcome::Ok(gateway)
+        };
+        let gateway = prepared.await;
+        if let Ok(gateway) = &gateway {
+            runtime::log_descriptors(descriptors);
+            protection.log();
+            tracing::info!(%address, root = arguments.root, tls = tls.is_some(), "serving S3");
+            metrics::export(Role::Client, arguments.metrics, edge.host().readings());
+            moves::begin(&loaded, loaded.credentials()?.name(), CancellationToken::new());
+            crate::mount_work::begin(edge.host().clone(), name, &stop);
+            if let Some((pair, tls)) = pair.zip(tls) {
+                tokio::spawn(pair.follow(tls));
+            }
+            daemon::say_ready();
+            gateway.serve(listener, stop).await;
+        }
+        edge.close().await;
+        gateway.map(|_| Code::Ok)
+    })
+}
+
+fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()
+    } else {
+        TcpSocket::new_v6()
+    }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+async fn connect(loaded: Loaded, address: SocketAddr) -> Outcome<Arc<Edge>> {
+    let options = move || {
+        // Servers may have moved since the start.
+        let current = config::read(&loaded.path).unwrap_or_else(|_| loaded.clone());
+        mounting::client_options(&current, &format!("gateway {address}")).map_err(|failure| {
+            tracing::warn!(error = failure.line(), "cannot open a session");
+            ErrorCode::Unreachable.into()
+        })
+    };
+    Ok(Edge::connect(options).await?)
+}
+
+async fn find_root(edge: &Edge, path: &str) -> Outcome<InodeId> {
+    let found = FileSystem::from(edge.host().clone()).metadata(path).await;
+    let found = found.context("--root is a path from the root of the cluster, without the mount point")?;
+    if found.kind != FileKind::Directory {
+        return Err(Failure::usage(format!("--root {path} is not a directory")));
+    }
+    Ok(found.inode)
+}
+
+/// The files of a certificate.
+struct Pair {
+    chain: PathBuf,
+    key: PathBuf,
+}
+
+impl Pair {
+    fn load(&self) -> anyhow::Result<Tls> {
+        let (chain, key) = (
+            files::read_text(&self.chain)?,
+            Zeroizing::new(files::read_text(&self.key)?),
+        );
+        Tls::from_pem(&chain, &key).with_context(|| format!("{} and {}", self.chain.display(), self.key.display()))
+    }
+
+    async fn follow(self, tls: Tls) {
+        let mut chain = files::read_text(&self.chain).ok();
+        loop {
+            tokio::time::sleep(RELOAD_EVERY).await;
+            let now = files::read_text(&self.chain).ok();
+            if now == chain {
+                continue;
+            }
+            match self.load() {
+                Ok(new) => {
+                    tls.replace(&new);
+                    chain = now;
+                    tracing::info!("serving a new certificate");
+                }
+                Err(error) => tracing::warn!("keeping the old certificate: {error:#}"),
+            }
+        }
+    }
+}

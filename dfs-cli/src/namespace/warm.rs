@@ -1,0 +1,119 @@
+//! `dfs warm`: reads files through their mount, which keeps them in its disk cache.
+
+use std::fs::OpenOptions;
+use std::io::{self, Read};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc;
+
+use dfs_common::policy::CACHE_ATTRIBUTE;
+use parking_lot::Mutex;
+use rustix::fs::OFlags;
+
+use super::place::{Place, is_gone};
+use crate::args::WarmArgs;
+use crate::failure::{Code, Failure, Outcome};
+use crate::output;
+
+const READERS: usize = 8;
+
+#[derive(Debug, Default)]
+struct Totals {
+    files: AtomicU64,
+    bytes: AtomicU64,
+    failed: AtomicU64,
+}
+
+pub(crate) fn run(arguments: &WarmArgs) -> Outcome {
+    let places = arguments
+        .paths
+        .iter()
+        .map(|path| Place::of_directory(path).and_then(|place| Ok((limit_of(&place)?, place))));
+    let mut code = Code::Ok;
+    for (limit, place) in places.collect::<Outcome<Vec<_>>>()? {
+        let Totals { files, bytes, failed } = warm(&place)?;
+        let (bytes, named) = (bytes.into_inner(), place.path.display());
+        output::line(&format!(
+            "{named}: read {} files, {}",
+            files.into_inner(),
+            output::bytes(bytes)
+        ));
+        if bytes > limit {
+            output::complain(&format!(
+                "the cache holds only {}; see the mount option cache_size",
+                output::bytes(limit)
+            ));
+        }
+        if failed.into_inner() > 0 {
+            code = Code::Failed;
+        }
+    }
+    Ok(code)
+}
+
+fn limit_of(place: &Place) -> Outcome<u64> {
+    let mut value = [0; 64];
+    let length = rustix::fs::getxattr(&place.path, CACHE_ATTRIBUTE, &mut value[..]).unwrap_or(0);
+    let limit = String::from_utf8_lossy(&value[..length])
+        .split(' ')
+        .nth(1)
+        .and_then(|limit| limit.parse().ok());
+    limit.ok_or_else(|| {
+        Failure::new(format!(
+            "{} has no disk cache; mount it with -o cache=DIR",
+            place.mount.mount_point.display()
+        ))
+    })
+}
+
+fn warm(place: &Place) -> Outcome<Totals> {
+    let (sender, receiver) = mpsc::sync_channel::<PathBuf>(READERS);
+    let (receiver, totals) = (Mutex::new(receiver), Totals::default());
+    std::thread::scope(|scope| {
+        for _ in 0..READERS {
+            scope.spawn(|| {
+                let mut buffer = vec![0; 1 << 20];
+                for path in std::iter::from_fn(|| receiver.lock().recv().ok()) {
+                    match read(&path, &mut buffer) {
+                        Ok(bytes) => {
+                            totals.files.fetch_add(1, Relaxed);
+                            totals.bytes.fetch_add(bytes, Relaxed);
+                        }
+                        Err(error) if is_gone(&error) => {}
+                        Err(error) => {
+                            totals.failed.fetch_add(1, Relaxed);
+                            output::complain(&format!("{}: {error}", path.display()));
+                        }
+                    }
+                }
+            });
+        }
+        if place.path.is_file() {
+            sender.send(place.path.clone())?;
+        }
+        place.walk(move |path, kind| {
+            if kind.is_file() {
+                Ok(sender.send(path.to_owned())?)
+            } else {
+                Ok(())
+            }
+        })
+    })?;
+    Ok(totals)
+}
+
+fn read(path: &Path, buffer: &mut [u8]) -> io::Result<u64> {
+    // The mount would not see a read that the kernel answers from its own cache.
+    let mut file = OpenOptions::new()
+        .read(true)
+        .custom_flags(OFlags::DIRECT.bits().cast_signed())
+        .open(path)?;
+    let mut bytes = 0;
+    loop {
+        match file.read(buffer)? {
+            0 => return Ok(bytes),
+            more => bytes += more as u64,
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! `dfs txn` (docs/TRANSACTIONS.md).
+
+mod changes;
+mod input;
+mod list;
+mod overlay;
+mod run;
+
+use crate::args::TxnVerb;
+use crate::failure::Outcome;
+
+pub(crate) fn run(verb: &TxnVerb) -> Outcome {
+    match verb {
+        TxnVerb::Run(arguments) => run::run(arguments),
+        TxnVerb::List(show) => list::run(show),
+    }
+}

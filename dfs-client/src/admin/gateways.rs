@@ -1,0 +1,96 @@
+//! Calls about S3 keys, bearer tokens, rate limits and running transactions.
+
+use std::time::Duration;
+
+use dfs_common::wire::gateway::{
+    GatewayAnswer, GatewayRequest, GatewayToken, Identity, Limited, Proof, Rate, RateLimits,
+};
+use dfs_common::wire::keys::{KeyRequest, KeyResponse};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update};
+use dfs_common::wire::transaction::{TransactionAnswer, TransactionRequest, TransactionStatus};
+use dfs_common::{Permissions, PrincipalName, Result, TokenId};
+
+use super::{AdminClient, mismatch};
+
+impl AdminClient {
+    /// Returns the access key and its secret. [`Self::revoke_token`] revokes it.
+    pub async fn add_s3_key(
+        &self,
+        user: PrincipalName,
+        permissions: Permissions,
+        seconds: Option<u32>,
+    ) -> Result<(TokenId, String)> {
+        self.key_service()?;
+        let request = GatewayToken {
+            proof: Proof::S3Key,
+            user: Some(user),
+            permissions,
+            seconds,
+        };
+        let MetaResponse::TokenRecorded(id) = self.ask_about_users(&Update::IssueGatewayToken(request).once()).await?
+        else {
+            return Err(mismatch("metadata server"));
+        };
+        match self.ask_key_service(&KeyRequest::S3Secret(id)).await {
+            Ok(KeyResponse::S3Secret(secret)) => Ok((id, secret.0)),
+            other => {
+                let _ = self.revoke_token(id).await;
+                other.and_then(|_| Err(mismatch("key server")))
+            }
+        }
+    }
+
+    /// A JWT that gateways accept from whoever shows it. An administrator must name the user.
+    pub async fn issue_bearer_token(
+        &self,
+        user: Option<PrincipalName>,
+        permissions: Permissions,
+        seconds: u32,
+    ) -> Result<String> {
+        let request = GatewayToken {
+            proof: Proof::Bearer,
+            user,
+            permissions,
+            seconds: Some(seconds),
+        };
+        self.issue(Update::IssueGatewayToken(request)).await
+    }
+
+    pub async fn s3_keys(&self) -> Result<Vec<Identity>> {
+        match self
+            .ask_about_users(&MetaRequest::Gateway(GatewayRequest::S3Keys))
+            .await?
+        {
+            MetaResponse::Gateway(GatewayAnswer::S3Keys(keys)) => Ok(keys),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+
+    pub async fn rate_limits(&self) -> Result<RateLimits> {
+        match self
+            .ask_about_users(&MetaRequest::Gateway(GatewayRequest::Limits))
+            .await?
+        {
+            MetaResponse::Gateway(GatewayAnswer::Limits(limits)) => Ok(limits),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+
+    /// `None` removes what was set.
+    pub async fn set_rate(&self, whose: Limited, rate: Option<Rate>) -> Result<()> {
+        let what = || "a change of a rate limit".to_owned();
+        self.have_done(&Update::SetRate(whose, rate).once(), Duration::ZERO, &what)
+            .await
+    }
+
+    /// Those that have locks, or have run for a moment.
+    pub async fn transactions(&self) -> Result<Vec<TransactionStatus>> {
+        match self
+            .ask_about_users(&MetaRequest::Transaction(TransactionRequest::List))
+            .await?
+        {
+            MetaResponse::Transaction(TransactionAnswer::List(all)) => Ok(all),
+            _ => Err(mismatch("metadata server")),
+        }
+    }
+}

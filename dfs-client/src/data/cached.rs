@@ -1,0 +1,158 @@
+//! Reads through the cache on the local disk.
+//!
+//! Invariant: a cached piece is used only if its chunk still has that version. One small read asks
+//! for the version. The answer stays true while a lease keeps other mounts from writing and this one
+//! changes nothing. The file's attributes would not do: a writer can die before it reports.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
+use dfs_common::wire::storage::BlockRun;
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, ClusterId, Result};
+use dfs_metrics::Count;
+use lru::LruCache;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::reader::open;
+use crate::chunks::Found;
+use crate::disk_cache::{DiskCache, Piece};
+use crate::mount::Mount;
+use crate::mount::state::FileState;
+
+const PIECE_BLOCKS: u32 = (MAX_IO_SIZE_BYTES / BLOCK_SIZE_BYTES) as u32;
+const VERSIONS_KEPT: NonZeroUsize = NonZeroUsize::new(65_536).unwrap();
+
+/// Counts the recalls of this mount's leases, and its own changes of data.
+type Calm = (u64, u64);
+
+pub(crate) struct Cached {
+    pub(crate) disk: Arc<DiskCache>,
+    cluster: ClusterId,
+    versions: Mutex<LruCache<ChunkId, (Calm, ChunkVersion)>>,
+}
+
+impl Cached {
+    pub(crate) fn new(disk: Arc<DiskCache>, cluster: ClusterId) -> Self {
+        Self {
+            disk,
+            cluster,
+            versions: Mutex::new(LruCache::new(VERSIONS_KEPT)),
+        }
+    }
+}
+
+impl Mount {
+    /// `None`: the file may change unnoticed.
+    fn calm(&self, file: &FileState) -> Option<Calm> {
+        let calm = (self.session.recalls(), self.chunks.changes()?);
+        let is_leased = !self.session.holds(file.inode) && self.session.vouches(file.inner.lock().attributes());
+        is_leased.then_some(calm)
+    }
+
+    async fn read_noting(
+        &self,
+        (cache, file): (&Cached, &FileState),
+        (chain, chunk): (ChainId, ChunkId),
+        blocks: (BlockIndex, u32),
+        deadline: Instant,
+    ) -> Result<Found> {
+        let (before, how) = (self.calm(file), (file.session, file.read_level));
+        let found = self
+            .chunks
+            .read(
+                chain,
+                (file.inode, file.inode.snapshot(), chunk),
+                blocks,
+                how,
+                &[],
+                deadline,
+            )
+            .await?;
+        if let Some(calm) = before {
+            cache.versions.lock().put(chunk, (calm, found.version));
+        }
+        Ok(found)
+    }
+
+    /// `None`: the blocks of the replica that answered cannot be decrypted.
+    async fn piece(
+        &self,
+        (cache, file): (&Cached, &FileState),
+        place: (ChainId, ChunkId),
+        blocks: (BlockIndex, u32),
+        deadline: Instant,
+    ) -> Result<Option<(Vec<BlockRun>, Vec<u8>)>> {
+        let (chunk, id) = (place.1, DiskCache::id(cache.cluster, place.1, blocks.0));
+        if let Some(piece) = cache.disk.get(id).await {
+            let known = cache.versions.lock().get(&chunk).copied();
+            let version = match known.filter(|&(calm, _)| self.calm(file) == Some(calm)) {
+                Some((_, version)) => version,
+                None => {
+                    self.read_noting((cache, file), place, (blocks.0, 1), deadline)
+                        .await?
+                        .version
+                }
+            };
+            if version == piece.version
+                && let Ok(plain) = open(&file.cipher, chunk, blocks, &piece.runs, &piece.payload)
+            {
+                Count::DiskCacheHits.add(1);
+                return Ok(Some((piece.runs, plain)));
+            }
+        }
+        Count::DiskCacheMisses.add(1);
+        let Found {
+            version, runs, payload, ..
+        } = self.read_noting((cache, file), place, blocks, deadline).await?;
+        let Ok(plain) = open(&file.cipher, chunk, blocks, &runs, &payload) else {
+            return Ok(None);
+        };
+        if !version.is_none() {
+            cache
+                .disk
+                .put(
+                    id,
+                    Piece {
+                        version,
+                        runs: runs.clone(),
+                        payload,
+                    },
+                )
+                .await;
+        }
+        Ok(Some((runs, plain)))
+    }
+
+    /// Like [`Mount::open_blocks`], through the cache if there is one.
+    pub(super) async fn open_cached(
+        &self,
+        file: &FileState,
+        place: (ChainId, ChunkId),
+        (first, blocks): (BlockIndex, u32),
+        deadline: Instant,
+    ) -> Result<(Vec<BlockRun>, Vec<u8>)> {
+        let direct = || self.open_blocks(file.reading(), place.0, place.1, (first, blocks), deadline);
+        let Some(cache) = self.cache.get().filter(|_| file.inode.snapshot().is_none()) else {
+            return direct().await;
+        };
+        let (wanted, mut runs, mut plain) = (first.0..first.0 + blocks, Vec::new(), Vec::new());
+        for start in (first.0 / PIECE_BLOCKS * PIECE_BLOCKS..wanted.end).step_by(PIECE_BLOCKS as usize) {
+            let count = PIECE_BLOCKS.min(file.layout.blocks_per_chunk() - start);
+            let piece = Box::pin(self.piece((cache, file), place, (BlockIndex(start), count), deadline));
+            let Some((found, bytes)) = piece.await? else {
+                return Box::pin(direct()).await;
+            };
+            runs.extend(
+                found
+                    .iter()
+                    .flat_map(|run| run.each_block())
+                    .filter(|run| wanted.contains(&run.first.0)),
+            );
+            let at = |block: u32| (block.clamp(start, start + count) - start) as usize * BLOCK_SIZE_BYTES;
+            plain.extend_from_slice(&bytes[at(wanted.start)..at(wanted.end)]);
+        }
+        Ok((runs, plain))
+    }
+}

@@ -1,0 +1,162 @@
+//! Tells the leader that a transaction runs, and takes its locks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::transaction::{
+    CLAIM_EVERY_MS, Claim, LABEL_MAX_BYTES, LockName, TRANSACTION_MAX_SECONDS, TransactionAnswer, TransactionId,
+    TransactionRequest,
+};
+use dfs_common::{ErrorCode, Reason, Result};
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::client::Client;
+use crate::leader::mismatch;
+
+const EVERY: Duration = Duration::from_millis(CLAIM_EVERY_MS);
+const LONGEST: Duration = Duration::from_secs(TRANSACTION_MAX_SECONDS);
+
+static NUMBERS: AtomicU64 = AtomicU64::new(1);
+
+#[derive(Debug, thiserror::Error)]
+#[error("a transaction may take {} minutes; nothing is changed", TRANSACTION_MAX_SECONDS / 60)]
+struct TooOld;
+
+impl Reason for TooOld {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::Timeout
+    }
+}
+
+#[derive(Debug)]
+struct Shared {
+    client: Client,
+    id: TransactionId,
+    label: String,
+    begun: Instant,
+    granted: Mutex<Vec<LockName>>,
+    /// The leader may know it, so it has to hear of its end.
+    is_known: AtomicBool,
+}
+
+impl Shared {
+    async fn ask(&self, request: TransactionRequest) -> Result<TransactionAnswer> {
+        let (request, what) = (MetaRequest::Transaction(request), || {
+            format!("locks of transaction {}", self.id)
+        });
+        match self
+            .client
+            .leader()
+            .ask(&request, self.client.mount().deadline(), EVERY, &what)
+            .await?
+        {
+            MetaResponse::Transaction(answer) => Ok(answer),
+            _ => Err(mismatch()),
+        }
+    }
+
+    async fn claim(&self, locks: Vec<LockName>) -> Result<TransactionAnswer> {
+        self.is_known.store(true, Ordering::Release);
+        let age_ms = self.begun.elapsed().as_millis() as u64;
+        self.ask(TransactionRequest::Claim(Claim {
+            id: self.id,
+            label: self.label.clone(),
+            age_ms,
+            locks,
+        }))
+        .await
+    }
+}
+
+/// Dropping it releases the locks.
+#[derive(Debug)]
+pub(super) struct Claims {
+    shared: Arc<Shared>,
+    renewing: JoinHandle<()>,
+    runtime: tokio::runtime::Handle,
+}
+
+impl Claims {
+    pub(super) fn begin(client: Client, label: &str) -> Self {
+        let label = label.replace(char::is_control, " ");
+        let shared = Arc::new(Shared {
+            id: TransactionId {
+                session: client.mount().session.id(),
+                number: NUMBERS.fetch_add(1, Ordering::Relaxed),
+            },
+            client,
+            label: label[..label.floor_char_boundary(LABEL_MAX_BYTES)].to_owned(),
+            begun: Instant::now(),
+            granted: Mutex::default(),
+            is_known: AtomicBool::new(false),
+        });
+        let own = Arc::clone(&shared);
+        let renewing = tokio::spawn(async move {
+            while own.begun.elapsed() < LONGEST {
+                tokio::time::sleep(EVERY).await;
+                let granted = own.granted.lock().clone();
+                // Without its locks, it is still protected by its guards.
+                let _ = own.claim(granted).await;
+            }
+        });
+        Self {
+            shared,
+            renewing,
+            runtime: tokio::runtime::Handle::current(),
+        }
+    }
+
+    pub(super) fn label(&self) -> &str {
+        &self.shared.label
+    }
+
+    pub(super) fn check_age(&self) -> Result<()> {
+        Ok((self.shared.begun.elapsed() < LONGEST).then_some(()).ok_or(TooOld)?)
+    }
+
+    pub(super) async fn lock(&self, more: Vec<LockName>) -> Result<()> {
+        let mut all = self.shared.granted.lock().clone();
+        for name in more {
+            if !all.contains(&name) {
+                all.push(name);
+            }
+        }
+        loop {
+            self.check_age()?;
+            match self.shared.claim(all.clone()).await {
+                Ok(TransactionAnswer::Waiting) => {}
+                // The answer that made it the victim of a deadlock was lost.
+                Err(error) if error.code == ErrorCode::BadHandle => return Err(ErrorCode::Deadlock.into()),
+                answer => return answer.map(|_| *self.shared.granted.lock() = all),
+            }
+        }
+    }
+
+    /// Its number for the commit, which ends it at the leader. `None`: the leader does not know it.
+    pub(super) fn number(&self) -> Option<u64> {
+        self.shared
+            .is_known
+            .load(Ordering::Acquire)
+            .then_some(self.shared.id.number)
+    }
+
+    /// The leader has answered a commit with this number.
+    pub(super) fn note_ended(&self, number: Option<u64>) {
+        self.shared.is_known.fetch_and(number.is_none(), Ordering::AcqRel);
+    }
+}
+
+impl Drop for Claims {
+    fn drop(&mut self) {
+        self.renewing.abort();
+        if self.number().is_some() {
+            let shared = Arc::clone(&self.shared);
+            self.runtime
+                .spawn(async move { shared.ask(TransactionRequest::End(shared.id)).await });
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! What a gateway asks with the certificate of its host.
+
+use std::time::Duration;
+
+use dfs_common::wire::gateway::{GatewayAnswer, GatewayRequest};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::{Result, TokenId};
+use tokio::time::Instant;
+
+use crate::client::Client;
+use crate::leader::mismatch;
+use crate::options::ClientOptions;
+
+#[doc(hidden)]
+impl Client {
+    /// A session of the user whose token this is. The caller must have checked that user's proof.
+    pub async fn connect_as(options: ClientOptions, token: TokenId) -> Result<Self> {
+        Self::connect_for(options, Some(token)).await
+    }
+
+    pub async fn ask_as_gateway(&self, request: GatewayRequest, time: Duration) -> Result<GatewayAnswer> {
+        let (request, what) = (MetaRequest::Gateway(request), || "a request of a gateway".to_owned());
+        match self
+            .leader()
+            .ask(&request, Instant::now() + time, Duration::ZERO, &what)
+            .await?
+        {
+            MetaResponse::Gateway(answer) => Ok(answer),
+            _ => Err(mismatch()),
+        }
+    }
+
+    pub async fn s3_secret(&self, key: TokenId, time: Duration) -> Result<String> {
+        self.mount().session.keys.s3_secret(key, Instant::now() + time).await
+    }
+}

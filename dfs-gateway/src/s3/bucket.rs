@@ -1,0 +1,360 @@
+//! One caller's view of a bucket: finds objects, and publishes them with one commit each. No symlink
+//! is ever followed.
+
+use std::sync::Arc;
+
+use dfs_client::Client;
+use dfs_client::staged::Staged;
+use dfs_common::wire::meta::InodeVersion;
+use dfs_common::wire::namespace::{Attributes, FileKind, NewMode};
+use dfs_common::wire::transaction::{Action, Atomic, Content, Guard, Step};
+use dfs_common::{ErrorCode, InodeId, Result, ValidName};
+use s3s::dto::{ETag, ETagCondition, Owner};
+use s3s::{S3Request, S3Result, s3_error};
+
+use super::access::Admitted;
+use super::error::{OrS3, is_gone, keeps_changing, of_cluster};
+use super::key::Key;
+use super::names::Directories;
+use super::record::{IMPLICIT, Record, Records};
+use super::transfer::{CALLER, Source};
+use crate::edge::Visitor;
+
+/// How often a request begins again because others have changed its path.
+pub(super) const ATTEMPTS: u32 = 64;
+/// Above this, a request first asks whether there is room for it.
+const UNASKED_MAX_BYTES: u64 = 16 << 20;
+
+#[derive(Debug)]
+pub(crate) struct Settings {
+    pub(crate) root: InodeId,
+    pub(crate) region: String,
+    pub(crate) umask: u32,
+}
+
+/// What all requests share.
+#[derive(Debug)]
+pub(super) struct Store {
+    pub(super) settings: Settings,
+    pub(super) records: Records,
+    pub(super) directories: Directories,
+}
+
+#[derive(Clone)]
+pub(super) struct Bucket {
+    pub(super) store: Arc<Store>,
+    pub(super) visitor: Arc<Visitor>,
+    pub(super) inode: InodeId,
+}
+
+pub(super) struct Object {
+    pub(super) attributes: Attributes,
+    pub(super) record: Arc<Record>,
+}
+
+impl Object {
+    pub(super) fn etag(&self) -> ETag {
+        ETag::Strong(self.record.etag(&self.attributes))
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        self.attributes
+            .file
+            .as_ref()
+            .map_or(0, |_| self.attributes.length_bytes)
+    }
+
+    pub(super) fn matches(&self, condition: &ETagCondition) -> bool {
+        condition.as_etag().is_none_or(|etag| etag.weak_cmp(&self.etag()))
+    }
+
+    pub(super) fn unchanged(&self) -> Guard {
+        Guard::Unchanged(InodeVersion::from(&self.attributes))
+    }
+}
+
+/// What a write gives a key.
+pub(super) struct Publication<'a> {
+    /// With its length. `None`: the key is a directory. A name is relative to the bucket.
+    pub(super) content: Option<(Content, u64)>,
+    pub(super) staged: Option<&'a Staged>,
+    pub(super) record: Record,
+    pub(super) if_match: Option<&'a ETagCondition>,
+    pub(super) if_none_match: Option<&'a ETagCondition>,
+    /// If this fails, the result is `ConditionalRequestConflict`.
+    pub(super) guard: Option<Guard>,
+}
+
+pub(super) fn visitor<T>(request: &S3Request<T>) -> S3Result<Arc<Visitor>> {
+    Ok(Arc::clone(
+        &request
+            .extensions
+            .get::<Admitted>()
+            .ok_or_else(|| s3_error!(AccessDenied))?
+            .visitor,
+    ))
+}
+
+pub(super) fn step(path: &[ValidName], action: Action) -> Step {
+    Step {
+        path: path.to_vec(),
+        action,
+    }
+}
+
+impl Bucket {
+    /// The directory that has the buckets.
+    pub(super) fn root<T>(store: &Arc<Store>, request: &S3Request<T>) -> S3Result<Self> {
+        Ok(Self {
+            store: Arc::clone(store),
+            visitor: visitor(request)?,
+            inode: store.settings.root,
+        })
+    }
+
+    pub(super) async fn open(&self, name: &str) -> S3Result<Self> {
+        let (client, root) = (self.client(), self.store.settings.root);
+        let name = ValidName::new(name).map_err(|_| s3_error!(InvalidBucketName))?;
+        let inode = client
+            .child(root, &name)
+            .await
+            .if_there()?
+            .ok_or_else(|| s3_error!(NoSuchBucket))?;
+        if !self
+            .store
+            .directories
+            .is_directory(client, inode)
+            .await
+            .if_there()?
+            .unwrap_or(false)
+        {
+            return Err(s3_error!(NoSuchBucket));
+        }
+        Ok(Self { inode, ..self.clone() })
+    }
+
+    pub(super) fn client(&self) -> &Client {
+        &self.visitor.client
+    }
+
+    pub(super) fn mode(&self, mode: u32) -> NewMode {
+        NewMode {
+            mode,
+            umask: self.store.settings.umask,
+        }
+    }
+
+    /// Only the caller's own name is known here.
+    pub(super) fn owner(&self, uid: u32) -> Owner {
+        let identity = &self.visitor.identity;
+        let name = if uid == identity.uid {
+            identity.name.to_string()
+        } else {
+            uid.to_string()
+        };
+        Owner {
+            display_name: Some(name.clone()),
+            id: Some(name),
+        }
+    }
+
+    pub(super) async fn commit(&self, guards: Vec<Guard>, steps: Vec<Step>) -> Result<()> {
+        self.client()
+            .commit(
+                CALLER,
+                Atomic {
+                    root: self.inode,
+                    guards,
+                    steps,
+                    ..Atomic::default()
+                },
+                &[],
+            )
+            .await
+    }
+
+    /// The last inode that exists on a path, and how many of the names lead there.
+    pub(super) async fn walk(&self, path: &[ValidName]) -> Result<(InodeId, usize)> {
+        let mut at = self.inode;
+        for (depth, name) in path.iter().enumerate() {
+            match self.client().child(at, name).await {
+                Err(error) if error.code == ErrorCode::NotFound => return Ok((at, depth)),
+                found => at = found?,
+            }
+        }
+        Ok((at, path.len()))
+    }
+
+    async fn attributes(&self, key: &Key) -> Result<Attributes> {
+        let kind = if key.is_directory {
+            FileKind::Directory
+        } else {
+            FileKind::Regular
+        };
+        let found = match self.walk(key.above()).await? {
+            (parent, depth) if depth == key.above().len() => Some(self.client().lookup(parent, key.last()).await?),
+            _ => None,
+        };
+        Ok(found.filter(|found| found.kind == kind).ok_or(ErrorCode::NotFound)?)
+    }
+
+    async fn describe(&self, attributes: Attributes) -> Result<Object> {
+        let record = self.store.records.of_one(self.client(), &attributes).await?;
+        // A directory is an object only if somebody has put it.
+        let record = record
+            .or_else(|| attributes.file.as_ref().map(|_| Arc::default()))
+            .ok_or(ErrorCode::NotFound)?;
+        Ok(Object { attributes, record })
+    }
+
+    /// Repeats `attempt` if the file that it has found is replaced and purged meanwhile.
+    async fn persist<T, F: Future<Output = Result<T>>>(attempt: impl Fn() -> F) -> S3Result<Option<T>> {
+        for _ in 0..ATTEMPTS {
+            match attempt().await {
+                Err(error) if error.code == ErrorCode::StaleInode => {}
+                found => return found.if_there(),
+            }
+        }
+        Err(keeps_changing())
+    }
+
+    pub(super) async fn find(&self, key: &Key) -> S3Result<Option<Object>> {
+        Self::persist(|| async { self.describe(self.attributes(key).await?).await }).await
+    }
+
+    /// What is no path cannot exist.
+    pub(super) async fn object(&self, key: &str) -> S3Result<(Key, Object)> {
+        let key = Key::parse(key).map_err(|_| s3_error!(NoSuchKey))?;
+        let object = self.find(&key).await?.ok_or_else(|| s3_error!(NoSuchKey))?;
+        Ok((key, object))
+    }
+
+    /// A directory has no source.
+    pub(super) async fn source(&self, key: &str) -> S3Result<(Object, Option<Source>)> {
+        let key = &Key::parse(key).map_err(|_| s3_error!(NoSuchKey))?;
+        let open = || async {
+            let found = self.attributes(key).await?;
+            if key.is_directory || found.rights.is_some_and(|may| !may.read) {
+                return Ok((self.describe(found).await?, None));
+            }
+            let source = Source::open(&self.visitor, found.inode).await?;
+            Ok((self.describe(source.attributes.clone()).await?, Some(source)))
+        };
+        Self::persist(open).await?.ok_or_else(|| s3_error!(NoSuchKey))
+    }
+
+    /// Staged data counts against limits only from its commit on.
+    pub(super) async fn check_room(&self, directory: InodeId, length: u64) -> Result<()> {
+        if length > UNASKED_MAX_BYTES && self.client().stat_fs(directory).await?.free_bytes < length {
+            let is_limited = self.client().attributes(directory).await?.volume != dfs_common::VolumeId::DEFAULT;
+            return Err(if is_limited {
+                ErrorCode::QuotaExceeded
+            } else {
+                ErrorCode::NoSpace
+            }
+            .into());
+        }
+        Ok(())
+    }
+
+    /// A file for this key, in the volume and with the write level that the key will have.
+    pub(super) async fn stage(&self, key: &Key, length: u64) -> S3Result<Staged> {
+        for _ in 0..ATTEMPTS {
+            let staged = async {
+                let (directory, _) = self.walk(key.above()).await?;
+                self.check_room(directory, length).await?;
+                self.client().stage(CALLER, directory).await
+            };
+            match staged.await {
+                Err(error) if is_gone(&error) && error.code != ErrorCode::NotDirectory => {}
+                staged => return staged.or_s3(),
+            }
+        }
+        Err(s3_error!(NoSuchBucket))
+    }
+
+    /// The guards under which the conditions of a write hold.
+    async fn guards(&self, key: &Key, what: &Publication<'_>) -> S3Result<Vec<Guard>> {
+        let mut guards = Vec::from_iter(what.guard.clone());
+        if what.if_match.is_none() && what.if_none_match.is_none() {
+            return Ok(guards);
+        }
+        // First, so that whatever appears after the next look fails the guard.
+        let walked = self.walk(&key.names).await.if_there()?;
+        match self.find(key).await? {
+            Some(object)
+                if what.if_none_match.is_some_and(|it| object.matches(it))
+                    || what.if_match.is_some_and(|it| !object.matches(it)) =>
+            {
+                return Err(s3_error!(PreconditionFailed));
+            }
+            Some(object) => guards.push(object.unchanged()),
+            None if what.if_match.is_some() => return Err(s3_error!(NoSuchKey)),
+            None => {
+                let (parent, depth) = match walked {
+                    Some((at, depth)) if depth < key.names.len() => (at, depth),
+                    _ => self.walk(key.above()).await.or_s3()?,
+                };
+                guards.push(Guard::Name {
+                    parent,
+                    name: key.names[depth].clone(),
+                    inode: None,
+                });
+            }
+        }
+        Ok(guards)
+    }
+
+    /// Creates the directories above the key, and gives it its content and its record at one instant.
+    pub(super) async fn publish(&self, key: &Key, what: Publication<'_>) -> S3Result<()> {
+        let directories = if key.is_directory { &key.names[..] } else { key.above() };
+        let mkdir = || Action::MkdirIfMissing {
+            mode: self.mode(0o777),
+            mark: IMPLICIT.to_vec(),
+        };
+        let mut steps: Vec<_> = (1..=directories.len())
+            .map(|depth| step(&directories[..depth], mkdir()))
+            .collect();
+        let put = |(content, length_bytes)| {
+            step(
+                &key.names,
+                Action::Put {
+                    content,
+                    length_bytes,
+                    mode: self.mode(0o666),
+                },
+            )
+        };
+        steps.extend(what.content.clone().map(put));
+        steps.extend(key.is_directory.then(|| {
+            step(
+                &key.names,
+                Action::SetXattr {
+                    name: IMPLICIT.to_vec(),
+                    value: None,
+                },
+            )
+        }));
+        steps.push(step(&key.names, what.record.store()));
+        let mut before = None;
+        for _ in 0..ATTEMPTS {
+            let guards = self.guards(key, &what).await?;
+            // Then it is the caller's own guard that has failed.
+            if before.replace(guards.clone()).is_some_and(|before| before == guards) && what.guard.is_some() {
+                break;
+            }
+            let atomic = Atomic {
+                root: self.inode,
+                guards,
+                steps: steps.clone(),
+                ..Atomic::default()
+            };
+            match self.client().commit(CALLER, atomic, what.staged.as_slice()).await {
+                Err(error) if error.code == ErrorCode::ConditionFailed => {}
+                Err(error) if error.code == ErrorCode::StaleInode => return Err(s3_error!(NoSuchBucket)),
+                done => return done.map_err(of_cluster),
+            }
+        }
+        Err(keeps_changing())
+    }
+}

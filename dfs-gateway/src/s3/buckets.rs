@@ -1,0 +1,158 @@
+//! Creates, lists and removes buckets.
+
+use dfs_common::ErrorCode;
+use dfs_common::wire::namespace::Attributes;
+use dfs_common::wire::transaction::Action;
+use s3s::dto::{
+    self, CreateBucketInput, GetBucketAclOutput, Grant, Grantee, ListBucketsInput, ListBucketsOutput, Permission, Type,
+};
+use s3s::{S3Result, s3_error};
+
+use super::bucket::{Bucket, step};
+use super::error::{OrS3, of_cluster};
+use super::key::{UPLOADS, name};
+use super::record::time;
+use super::uploads;
+
+const LISTED_MAX: usize = 10_000;
+
+pub(super) async fn create(root: &Bucket, input: &CreateBucketInput) -> S3Result<()> {
+    let region = &root.store.settings.region;
+    let wanted = input
+        .create_bucket_configuration
+        .as_ref()
+        .and_then(|it| it.location_constraint.as_ref());
+    if wanted.is_some_and(|it| !it.as_str().is_empty() && it.as_str() != region) {
+        return Err(s3_error!(InvalidLocationConstraint, "The only region is {region}"));
+    }
+    let path = [name(&input.bucket)?];
+    match root
+        .commit(Vec::new(), vec![step(&path, Action::Mkdir(root.mode(0o777)))])
+        .await
+    {
+        Err(error) if matches!(error.code, ErrorCode::Exists | ErrorCode::AccessDenied) => {
+            match root.client().lookup(root.inode, &path[0]).await {
+                // S3 has this exception too.
+                Ok(found)
+                    if found.uid == root.visitor.identity.uid && found.file.is_none() && region == "us-east-1" =>
+                {
+                    Ok(())
+                }
+                Ok(found) if found.uid == root.visitor.identity.uid || found.rights.is_some_and(|may| may.write) => {
+                    Err(s3_error!(BucketAlreadyOwnedByYou))
+                }
+                Ok(_) => Err(s3_error!(BucketAlreadyExists)),
+                Err(_) => Err(of_cluster(error)),
+            }
+        }
+        made => made.or_s3(),
+    }
+}
+
+/// The caller's unfinished uploads do not keep a bucket.
+pub(super) async fn remove(root: &Bucket, text: &str) -> S3Result<()> {
+    let bucket = root.open(text).await?;
+    let (names, _) = bucket.client().read_names(bucket.inode, 0, 2).await.or_s3()?;
+    if names
+        .iter()
+        .all(|entry| entry.name.as_bytes().starts_with(UPLOADS.as_bytes()))
+    {
+        uploads::abort_all(&bucket).await?;
+    }
+    root.commit(Vec::new(), vec![step(&[name(text)?], Action::Rmdir)])
+        .await
+        .map_err(|error| match error.code {
+            ErrorCode::NotEmpty => s3_error!(
+                BucketNotEmpty,
+                "It has objects, or what only a mount shows: empty directories, links, or uploads of others"
+            ),
+            ErrorCode::NotFound => s3_error!(NoSuchBucket),
+            ErrorCode::OtherVolume => s3_error!(AccessDenied, "The bucket is a volume; remove it through a mount"),
+            _ => of_cluster(error),
+        })
+}
+
+/// Those that the caller may list.
+pub(super) async fn list(root: &Bucket, input: ListBucketsInput) -> S3Result<ListBucketsOutput> {
+    let (client, region) = (root.client(), &root.store.settings.region);
+    let names = root
+        .store
+        .directories
+        .sorted(client, &client.attributes(root.inode).await.or_s3()?)
+        .await
+        .or_s3()?;
+    let (prefix, after) = (
+        input.prefix.as_deref().unwrap_or_default(),
+        input.continuation_token.as_deref().unwrap_or_default(),
+    );
+    let is_listed = |text: &&str| s3s::path::check_bucket_name(text) && text.starts_with(prefix) && *text > after;
+    let mut names: Vec<_> = names
+        .iter()
+        .filter_map(|name| Some((name.text.strip_suffix('/').filter(is_listed)?, name.inode)))
+        .collect();
+    names.sort_unstable();
+    let limit = input
+        .max_buckets
+        .and_then(|it| usize::try_from(it).ok())
+        .unwrap_or(LISTED_MAX)
+        .clamp(1, LISTED_MAX);
+    let (mut buckets, mut continuation_token) = (Vec::<dto::Bucket>::new(), None);
+    for (name, inode) in names {
+        if let Some(found) = client
+            .attributes(inode)
+            .await
+            .if_there()?
+            .filter(|it| it.rights.is_none_or(|may| may.read))
+        {
+            if buckets.len() == limit {
+                continuation_token = buckets.last().and_then(|last| last.name.clone());
+                break;
+            }
+            buckets.push(dto::Bucket {
+                bucket_region: Some(region.clone()),
+                creation_date: Some(time(found.crtime)),
+                name: Some(name.to_owned()),
+            });
+        }
+    }
+    Ok(ListBucketsOutput {
+        buckets: Some(buckets),
+        continuation_token,
+        owner: Some(root.owner(root.visitor.identity.uid)),
+        prefix: input.prefix,
+    })
+}
+
+/// Fails unless the caller may list the bucket.
+pub(super) async fn readable(bucket: &Bucket) -> S3Result<Attributes> {
+    let found = bucket
+        .client()
+        .attributes(bucket.inode)
+        .await
+        .if_there()?
+        .ok_or_else(|| s3_error!(NoSuchBucket))?;
+    if found.rights.is_some_and(|may| !may.read) {
+        bucket.client().read_names(bucket.inode, 0, 1).await.or_s3()?;
+    }
+    Ok(found)
+}
+
+/// Access is not governed by S3's lists, so these only name the owner.
+pub(super) fn access_list(bucket: &Bucket, uid: u32) -> GetBucketAclOutput {
+    let owner = bucket.owner(uid);
+    let grantee = Grantee {
+        display_name: owner.display_name.clone(),
+        email_address: None,
+        id: owner.id.clone(),
+        type_: Type::from_static("CanonicalUser"),
+        uri: None,
+    };
+    let grant = Grant {
+        grantee: Some(grantee),
+        permission: Some(Permission::from_static("FULL_CONTROL")),
+    };
+    GetBucketAclOutput {
+        grants: Some(vec![grant]),
+        owner: Some(owner),
+    }
+}

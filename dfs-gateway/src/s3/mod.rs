@@ -1,0 +1,399 @@
+//! The operations of S3. `s3s` answers all others with `NotImplemented`.
+
+mod access;
+mod bucket;
+mod buckets;
+mod checksum;
+mod error;
+mod key;
+mod listing;
+mod lists;
+mod names;
+mod reads;
+mod record;
+mod settings;
+mod tags;
+mod transfer;
+mod uploads;
+mod writes;
+
+use std::io;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyper::StatusCode;
+use s3s::config::{S3Config, StaticConfigProvider};
+use s3s::host::SingleDomain;
+use s3s::service::{S3Service, S3ServiceBuilder};
+use s3s::{S3, S3Request, S3Response, S3Result, dto, s3_error};
+
+pub(crate) use self::access::Bearer;
+use self::access::Door;
+pub(crate) use self::bucket::Settings;
+use self::bucket::{Bucket, Store};
+pub(crate) use self::settings::cors_rules;
+use self::settings::{CORS, TAGS};
+pub(crate) use self::transfer::TOO_SLOW;
+use crate::edge::Edge;
+
+/// The longest is the list of 10,000 parts with their checksums.
+const XML_MAX_BYTES: usize = 4 << 20;
+
+type Answer<T> = S3Result<S3Response<T>>;
+
+struct Operations(Arc<Store>);
+
+pub(crate) fn service(edge: &Arc<Edge>, settings: Settings, domain: Option<&str>) -> io::Result<S3Service> {
+    let store = Store {
+        settings,
+        records: record::Records::new(),
+        directories: names::Directories::new(),
+    };
+    let (mut builder, mut config) = (S3ServiceBuilder::new(Operations(Arc::new(store))), S3Config::default());
+    config.xml_max_body_size = XML_MAX_BYTES;
+    (config.post_object_max_file_size, config.form_max_fields_size) = (0, 0);
+    builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
+    builder.set_auth(Door(Arc::clone(edge)));
+    builder.set_access(Door(Arc::clone(edge)));
+    if let Some(domain) = domain {
+        builder.set_host(
+            SingleDomain::new(domain).map_err(|error| io::Error::other(format!("domain {domain:?}: {error}")))?,
+        );
+    }
+    Ok(builder.build())
+}
+
+impl Operations {
+    fn bucket<'a, T>(
+        &self,
+        request: &S3Request<T>,
+        name: &'a str,
+    ) -> impl Future<Output = S3Result<Bucket>> + use<'a, T> {
+        let root = Bucket::root(&self.0, request);
+        async move { root?.open(name).await }
+    }
+}
+
+#[async_trait]
+impl S3 for Operations {
+    async fn list_buckets(&self, request: S3Request<dto::ListBucketsInput>) -> Answer<dto::ListBucketsOutput> {
+        buckets::list(&Bucket::root(&self.0, &request)?, request.input)
+            .await
+            .map(S3Response::new)
+    }
+
+    async fn create_bucket(&self, request: S3Request<dto::CreateBucketInput>) -> Answer<dto::CreateBucketOutput> {
+        buckets::create(&Bucket::root(&self.0, &request)?, &request.input).await?;
+        Ok(S3Response::new(dto::CreateBucketOutput {
+            location: Some(format!("/{}", request.input.bucket)),
+        }))
+    }
+
+    async fn delete_bucket(&self, request: S3Request<dto::DeleteBucketInput>) -> Answer<dto::DeleteBucketOutput> {
+        buckets::remove(&Bucket::root(&self.0, &request)?, &request.input.bucket).await?;
+        Ok(S3Response::new(dto::DeleteBucketOutput::default()))
+    }
+
+    async fn head_bucket(&self, request: S3Request<dto::HeadBucketInput>) -> Answer<dto::HeadBucketOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        buckets::readable(&bucket).await?;
+        Ok(S3Response::new(dto::HeadBucketOutput {
+            bucket_region: Some(self.0.settings.region.clone()),
+            ..dto::HeadBucketOutput::default()
+        }))
+    }
+
+    async fn get_bucket_location(
+        &self,
+        request: S3Request<dto::GetBucketLocationInput>,
+    ) -> Answer<dto::GetBucketLocationOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let region = Some(bucket.store.settings.region.clone()).filter(|it| it != "us-east-1");
+        Ok(S3Response::new(dto::GetBucketLocationOutput {
+            location_constraint: region.map(Into::into),
+        }))
+    }
+
+    async fn get_bucket_versioning(
+        &self,
+        request: S3Request<dto::GetBucketVersioningInput>,
+    ) -> Answer<dto::GetBucketVersioningOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        buckets::readable(&bucket).await?;
+        Ok(S3Response::new(dto::GetBucketVersioningOutput::default()))
+    }
+
+    async fn get_bucket_acl(&self, request: S3Request<dto::GetBucketAclInput>) -> Answer<dto::GetBucketAclOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        Ok(S3Response::new(buckets::access_list(
+            &bucket,
+            buckets::readable(&bucket).await?.uid,
+        )))
+    }
+
+    async fn get_object_acl(&self, request: S3Request<dto::GetObjectAclInput>) -> Answer<dto::GetObjectAclOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let dto::GetBucketAclOutput { grants, owner } =
+            buckets::access_list(&bucket, bucket.object(&request.input.key).await?.1.attributes.uid);
+        Ok(S3Response::new(dto::GetObjectAclOutput {
+            grants,
+            owner,
+            request_charged: None,
+        }))
+    }
+
+    async fn get_bucket_policy(
+        &self,
+        request: S3Request<dto::GetBucketPolicyInput>,
+    ) -> Answer<dto::GetBucketPolicyOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        buckets::readable(&bucket).await?;
+        Err(error::custom(
+            "NoSuchBucketPolicy",
+            StatusCode::NOT_FOUND,
+            "The bucket has none",
+        ))
+    }
+
+    async fn get_bucket_lifecycle_configuration(
+        &self,
+        request: S3Request<dto::GetBucketLifecycleConfigurationInput>,
+    ) -> Answer<dto::GetBucketLifecycleConfigurationOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        buckets::readable(&bucket).await?;
+        Err(error::custom(
+            "NoSuchLifecycleConfiguration",
+            StatusCode::NOT_FOUND,
+            "The bucket has none",
+        ))
+    }
+
+    async fn get_object_lock_configuration(
+        &self,
+        request: S3Request<dto::GetObjectLockConfigurationInput>,
+    ) -> Answer<dto::GetObjectLockConfigurationOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        buckets::readable(&bucket).await?;
+        Err(error::custom(
+            "ObjectLockConfigurationNotFoundError",
+            StatusCode::NOT_FOUND,
+            "The bucket has none",
+        ))
+    }
+
+    async fn put_bucket_cors(&self, request: S3Request<dto::PutBucketCorsInput>) -> Answer<dto::PutBucketCorsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let rules = request.input.cors_configuration.cors_rules;
+        settings::check_cors(&rules)?;
+        settings::set(&bucket, CORS, Some(rules)).await?;
+        Ok(S3Response::new(dto::PutBucketCorsOutput::default()))
+    }
+
+    async fn get_bucket_cors(&self, request: S3Request<dto::GetBucketCorsInput>) -> Answer<dto::GetBucketCorsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let rules = settings::setting(bucket.client(), bucket.inode, CORS)
+            .await?
+            .ok_or_else(|| s3_error!(NoSuchCORSConfiguration))?;
+        Ok(S3Response::new(dto::GetBucketCorsOutput {
+            cors_rules: Some(rules),
+        }))
+    }
+
+    async fn delete_bucket_cors(
+        &self,
+        request: S3Request<dto::DeleteBucketCorsInput>,
+    ) -> Answer<dto::DeleteBucketCorsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        settings::set(&bucket, CORS, None::<()>).await?;
+        Ok(S3Response::new(dto::DeleteBucketCorsOutput::default()))
+    }
+
+    async fn put_bucket_tagging(
+        &self,
+        request: S3Request<dto::PutBucketTaggingInput>,
+    ) -> Answer<dto::PutBucketTaggingOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        settings::set(
+            &bucket,
+            TAGS,
+            Some(tags::of_set(request.input.tagging.tag_set, tags::OF_BUCKET_MAX)?),
+        )
+        .await?;
+        Ok(S3Response::new(dto::PutBucketTaggingOutput::default()))
+    }
+
+    async fn get_bucket_tagging(
+        &self,
+        request: S3Request<dto::GetBucketTaggingInput>,
+    ) -> Answer<dto::GetBucketTaggingOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let tags = settings::setting(bucket.client(), bucket.inode, TAGS)
+            .await?
+            .ok_or_else(|| s3_error!(NoSuchTagSet))?;
+        Ok(S3Response::new(dto::GetBucketTaggingOutput {
+            tag_set: tags::to_set(&tags),
+        }))
+    }
+
+    async fn delete_bucket_tagging(
+        &self,
+        request: S3Request<dto::DeleteBucketTaggingInput>,
+    ) -> Answer<dto::DeleteBucketTaggingOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        settings::set(&bucket, TAGS, None::<()>).await?;
+        Ok(S3Response::new(dto::DeleteBucketTaggingOutput::default()))
+    }
+
+    async fn list_objects(&self, request: S3Request<dto::ListObjectsInput>) -> Answer<dto::ListObjectsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        lists::first(&bucket, request.input).await.map(S3Response::new)
+    }
+
+    async fn list_objects_v2(&self, request: S3Request<dto::ListObjectsV2Input>) -> Answer<dto::ListObjectsV2Output> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        lists::second(&bucket, request.input).await.map(S3Response::new)
+    }
+
+    async fn list_object_versions(
+        &self,
+        request: S3Request<dto::ListObjectVersionsInput>,
+    ) -> Answer<dto::ListObjectVersionsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        lists::versions(&bucket, request.input).await.map(S3Response::new)
+    }
+
+    async fn get_object(&self, request: S3Request<dto::GetObjectInput>) -> Answer<dto::GetObjectOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        reads::get(&bucket, &request.input).await
+    }
+
+    async fn head_object(&self, request: S3Request<dto::HeadObjectInput>) -> Answer<dto::HeadObjectOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        reads::head(&bucket, &request.input).await
+    }
+
+    async fn get_object_attributes(
+        &self,
+        request: S3Request<dto::GetObjectAttributesInput>,
+    ) -> Answer<dto::GetObjectAttributesOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        reads::attributes(&bucket, &request.input).await.map(S3Response::new)
+    }
+
+    async fn put_object(&self, request: S3Request<dto::PutObjectInput>) -> Answer<dto::PutObjectOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        writes::put(&bucket, request).await
+    }
+
+    async fn copy_object(&self, request: S3Request<dto::CopyObjectInput>) -> Answer<dto::CopyObjectOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        writes::copy(&bucket, &request).await.map(S3Response::new)
+    }
+
+    async fn delete_object(&self, request: S3Request<dto::DeleteObjectInput>) -> Answer<dto::DeleteObjectOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let input = request.input;
+        let which = dto::ObjectIdentifier {
+            e_tag: input.if_match.and_then(dto::ETagCondition::into_etag),
+            key: input.key,
+            last_modified_time: input.if_match_last_modified_time,
+            size: input.if_match_size,
+            version_id: input.version_id,
+        };
+        writes::remove(&bucket, &which).await?;
+        Ok(S3Response::new(dto::DeleteObjectOutput::default()))
+    }
+
+    async fn delete_objects(&self, request: S3Request<dto::DeleteObjectsInput>) -> Answer<dto::DeleteObjectsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        writes::remove_all(&bucket, request.input.delete)
+            .await
+            .map(S3Response::new)
+    }
+
+    async fn get_object_tagging(
+        &self,
+        request: S3Request<dto::GetObjectTaggingInput>,
+    ) -> Answer<dto::GetObjectTaggingOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let (_, object) = bucket.object(&request.input.key).await?;
+        Ok(S3Response::new(dto::GetObjectTaggingOutput {
+            tag_set: tags::to_set(&object.record.tags),
+            version_id: None,
+        }))
+    }
+
+    async fn put_object_tagging(
+        &self,
+        request: S3Request<dto::PutObjectTaggingInput>,
+    ) -> Answer<dto::PutObjectTaggingOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        writes::set_tags(
+            &bucket,
+            &request.input.key,
+            tags::of_set(request.input.tagging.tag_set, tags::OF_OBJECT_MAX)?,
+        )
+        .await?;
+        Ok(S3Response::new(dto::PutObjectTaggingOutput::default()))
+    }
+
+    async fn delete_object_tagging(
+        &self,
+        request: S3Request<dto::DeleteObjectTaggingInput>,
+    ) -> Answer<dto::DeleteObjectTaggingOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        writes::set_tags(&bucket, &request.input.key, tags::Tags::new()).await?;
+        Ok(S3Response::new(dto::DeleteObjectTaggingOutput::default()))
+    }
+
+    async fn create_multipart_upload(
+        &self,
+        request: S3Request<dto::CreateMultipartUploadInput>,
+    ) -> Answer<dto::CreateMultipartUploadOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        uploads::create(&bucket, &request).await.map(S3Response::new)
+    }
+
+    async fn upload_part(&self, request: S3Request<dto::UploadPartInput>) -> Answer<dto::UploadPartOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        uploads::put_part(&bucket, request).await.map(S3Response::new)
+    }
+
+    async fn upload_part_copy(
+        &self,
+        request: S3Request<dto::UploadPartCopyInput>,
+    ) -> Answer<dto::UploadPartCopyOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        uploads::copy_part(&bucket, &request.input).await.map(S3Response::new)
+    }
+
+    async fn list_parts(&self, request: S3Request<dto::ListPartsInput>) -> Answer<dto::ListPartsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        uploads::list_parts(&bucket, request.input).await.map(S3Response::new)
+    }
+
+    async fn complete_multipart_upload(
+        &self,
+        request: S3Request<dto::CompleteMultipartUploadInput>,
+    ) -> Answer<dto::CompleteMultipartUploadOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        uploads::complete(bucket, request).await.map(S3Response::new)
+    }
+
+    async fn abort_multipart_upload(
+        &self,
+        request: S3Request<dto::AbortMultipartUploadInput>,
+    ) -> Answer<dto::AbortMultipartUploadOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        uploads::abort(&bucket, &request.input.key, &request.input.upload_id).await?;
+        Ok(S3Response::new(dto::AbortMultipartUploadOutput::default()))
+    }
+
+    async fn list_multipart_uploads(
+        &self,
+        request: S3Request<dto::ListMultipartUploadsInput>,
+    ) -> Answer<dto::ListMultipartUploadsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        uploads::list(&bucket, request.input).await.map(S3Response::new)
+    }
+}

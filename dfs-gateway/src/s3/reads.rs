@@ -1,0 +1,223 @@
+//! Reads an object or its attributes.
+
+use std::ops::Range;
+
+use hyper::header::{CONTENT_TYPE, ETAG, HeaderName, HeaderValue, LAST_MODIFIED};
+use hyper::{HeaderMap, StatusCode};
+use s3s::dto::{
+    self, ETagCondition, GetObjectAttributesInput, GetObjectAttributesOutput, GetObjectAttributesParts, GetObjectInput,
+    GetObjectOutput, HeadObjectInput, HeadObjectOutput, Timestamp, TimestampFormat,
+};
+use s3s::{S3Error, S3Response, S3Result, s3_error};
+
+use super::bucket::{Bucket, Object};
+use super::checksum::with_checksum;
+use super::error::OrS3;
+use super::record::time;
+
+#[allow(clippy::struct_field_names, reason = "those of the headers")]
+pub(super) struct Conditions<'a> {
+    pub(super) if_match: Option<&'a ETagCondition>,
+    pub(super) if_none_match: Option<&'a ETagCondition>,
+    pub(super) if_modified_since: Option<&'a Timestamp>,
+    pub(super) if_unmodified_since: Option<&'a Timestamp>,
+}
+
+fn http_date(time: &Timestamp) -> Option<HeaderValue> {
+    let mut text = Vec::new();
+    time.format(TimestampFormat::HttpDate, &mut text).ok()?;
+    HeaderValue::from_bytes(&text).ok()
+}
+
+impl Conditions<'_> {
+    /// In the order of RFC 9110.
+    pub(super) fn check(&self, object: &Object) -> S3Result<()> {
+        let modified = time(object.attributes.mtime);
+        if self.if_match.map_or_else(
+            || self.if_unmodified_since.is_some_and(|since| modified > *since),
+            |it| !object.matches(it),
+        ) {
+            return Err(s3_error!(PreconditionFailed));
+        }
+        if self.if_none_match.map_or_else(
+            || self.if_modified_since.is_some_and(|since| modified <= *since),
+            |it| object.matches(it),
+        ) {
+            let mut error: S3Error = s3_error!(NotModified);
+            let headers = [
+                (ETAG, object.etag().to_http_header().ok()),
+                (LAST_MODIFIED, http_date(&modified)),
+            ];
+            error.set_headers(
+                headers
+                    .into_iter()
+                    .filter_map(|(name, value)| Some((name, value?)))
+                    .collect(),
+            );
+            return Err(error);
+        }
+        Ok(())
+    }
+}
+
+/// There are no versions, and S3 calls the only one `null`.
+pub(super) fn check_version(version: Option<&str>) -> S3Result<()> {
+    version.filter(|it| *it != "null").map_or(Ok(()), |_| {
+        Err(s3_error!(InvalidArgument, "Invalid version id specified"))
+    })
+}
+
+fn parts_count(object: &Object) -> Option<i32> {
+    let parts = &object.record.digests_of(&object.attributes)?.parts;
+    let count = parts.iter().fold(0_u32, |all, (count, _)| all.saturating_add(*count));
+    i32::try_from(count).ok().filter(|&count| count > 0)
+}
+
+fn range_of_part(object: &Object, number: i32) -> Option<Range<u64>> {
+    let (mut before, mut start) = (u32::try_from(number).ok()?.checked_sub(1)?, 0_u64);
+    let whole = [(1, object.size())];
+    let parts = object
+        .record
+        .digests_of(&object.attributes)
+        .map(|it| &it.parts[..])
+        .filter(|it| !it.is_empty());
+    for &(count, size) in parts.unwrap_or(&whole) {
+        start = start.checked_add(size.checked_mul(before.min(count).into())?)?;
+        if before < count {
+            return Some(start..start.checked_add(size)?).filter(|range| range.end <= object.size());
+        }
+        before -= count;
+    }
+    None
+}
+
+/// `None`: the whole object.
+fn range(object: &Object, range: Option<dto::Range>, part: Option<i32>) -> S3Result<Option<Range<u64>>> {
+    let range = match (range, part) {
+        (Some(_), Some(_)) => return Err(s3_error!(InvalidRequest, "Cannot specify both Range and partNumber")),
+        (Some(range), None) => range.check(object.size())?,
+        (None, Some(part)) => {
+            range_of_part(object, part).ok_or_else(|| s3_error!(InvalidPart, "The object has no such part"))?
+        }
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(range).filter(|range| !range.is_empty()))
+}
+
+/// GET and HEAD have types of their own with the same fields. Returns the response and its range.
+macro_rules! respond {
+    ($input:expr, $object:expr, $output:ident) => {{
+        let (input, object): (_, &Object) = ($input, $object);
+        check_version(input.version_id.as_deref())?;
+        let conditions = Conditions {
+            if_match: input.if_match.as_ref(),
+            if_none_match: input.if_none_match.as_ref(),
+            if_modified_since: input.if_modified_since.as_ref(),
+            if_unmodified_since: input.if_unmodified_since.as_ref(),
+        };
+        conditions.check(object)?;
+        let part = range(object, input.range, input.part_number)?;
+        let whole = part.clone().unwrap_or(0..object.size());
+        let mut response = S3Response::new($output {
+            accept_ranges: Some("bytes".to_owned()),
+            content_length: Some((whole.end - whole.start).cast_signed()),
+            content_range: part
+                .as_ref()
+                .map(|it| format!("bytes {}-{}/{}", it.start, it.end - 1, object.size())),
+            e_tag: Some(object.etag()),
+            last_modified: Some(time(object.attributes.mtime)),
+            parts_count: input.part_number.and_then(|_| parts_count(object)),
+            ..$output::default()
+        });
+        response.status = part.as_ref().map(|_| StatusCode::PARTIAL_CONTENT);
+        let overrides = [
+            ("cache-control", &input.response_cache_control),
+            ("content-disposition", &input.response_content_disposition),
+            ("content-encoding", &input.response_content_encoding),
+            ("content-language", &input.response_content_language),
+            ("content-type", &input.response_content_type),
+        ];
+        response.headers = headers(object, &overrides, input.response_expires.as_ref());
+        let checksum = object
+            .record
+            .digests_of(&object.attributes)
+            .and_then(|it| it.checksum.as_ref());
+        let checksum = checksum.filter(|_| input.checksum_mode.is_some() && part.is_none());
+        response
+            .headers
+            .extend(checksum.into_iter().flat_map(|it| it.headers()));
+        (response, whole)
+    }};
+}
+
+fn headers(object: &Object, overrides: &[(&'static str, &Option<String>)], expires: Option<&Timestamp>) -> HeaderMap {
+    let mut headers = object.record.response_headers();
+    headers
+        .entry(CONTENT_TYPE)
+        .or_insert(HeaderValue::from_static("binary/octet-stream"));
+    let texts = overrides
+        .iter()
+        .map(|&(name, value)| (name, value.as_deref().and_then(|it| HeaderValue::from_str(it).ok())));
+    let tags = Some(object.record.tags.len())
+        .filter(|&count| count > 0)
+        .map(HeaderValue::from);
+    for (name, value) in texts.chain([("expires", expires.and_then(http_date)), ("x-amz-tagging-count", tags)]) {
+        value.and_then(|value| headers.insert(HeaderName::from_static(name), value));
+    }
+    headers
+}
+
+pub(super) async fn get(bucket: &Bucket, input: &GetObjectInput) -> S3Result<S3Response<GetObjectOutput>> {
+    let (object, source) = bucket.source(&input.key).await?;
+    let (mut response, range) = respond!(input, &object, GetObjectOutput);
+    if let Some(source) = source {
+        response.output.body = Some(source.into_body(range).await.or_s3()?);
+    }
+    Ok(response)
+}
+
+pub(super) async fn head(bucket: &Bucket, input: &HeadObjectInput) -> S3Result<S3Response<HeadObjectOutput>> {
+    let (_, object) = bucket.object(&input.key).await?;
+    Ok(respond!(input, &object, HeadObjectOutput).0)
+}
+
+pub(super) async fn attributes(
+    bucket: &Bucket,
+    input: &GetObjectAttributesInput,
+) -> S3Result<GetObjectAttributesOutput> {
+    use s3s::dto::Checksum as Sums;
+    check_version(input.version_id.as_deref())?;
+    let (_, object) = bucket.object(&input.key).await?;
+    let wants = |name: &str| {
+        input
+            .object_attributes
+            .iter()
+            .flat_map(|it| it.as_str().split(','))
+            .any(|it| it.trim() == name)
+    };
+    let checksum = object
+        .record
+        .digests_of(&object.attributes)
+        .and_then(|it| it.checksum.as_ref())
+        .filter(|_| wants("Checksum"));
+    let parts = parts_count(&object).filter(|_| wants("ObjectParts"));
+    Ok(GetObjectAttributesOutput {
+        checksum: checksum.map(|it| {
+            with_checksum!(
+                checksum,
+                Sums {
+                    checksum_type: Some(it.kind().to_owned().into())
+                }
+            )
+        }),
+        e_tag: wants("ETag").then(|| object.etag()),
+        last_modified: Some(time(object.attributes.mtime)),
+        object_parts: parts.map(|count| GetObjectAttributesParts {
+            total_parts_count: Some(count),
+            ..GetObjectAttributesParts::default()
+        }),
+        object_size: wants("ObjectSize").then(|| object.size().cast_signed()),
+        storage_class: wants("StorageClass").then(|| "STANDARD".to_owned().into()),
+        ..GetObjectAttributesOutput::default()
+    })
+}

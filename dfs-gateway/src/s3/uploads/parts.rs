@@ -1,0 +1,283 @@
+//! Writes and lists the parts of an upload.
+
+use std::time::SystemTime;
+
+use dfs_client::staged::Staged;
+use dfs_common::units::BLOCK_SIZE_BYTES;
+use dfs_common::wire::transaction::{Action, Atomic, Content};
+use dfs_common::{ErrorCode, Timestamp};
+use s3s::dto::{
+    self, CopyPartResult, ETag, Initiator, ListPartsInput, ListPartsOutput, UploadPartCopyInput, UploadPartCopyOutput,
+    UploadPartInput, UploadPartOutput,
+};
+use s3s::{S3Request, S3Result, s3_error};
+
+use super::state::{DATA, PART_MIN_BYTES, Part, Place, SIZE, Upload, own_name, part_name};
+use crate::s3::bucket::{ATTEMPTS, Bucket, step};
+use crate::s3::checksum::with_checksum;
+use crate::s3::error::{OrS3, is_gone, keeps_changing};
+use crate::s3::key::name;
+use crate::s3::listing::PAGE_MAX;
+use crate::s3::reads::Conditions;
+use crate::s3::record::{Digests, time};
+use crate::s3::transfer::{self, BODY_MAX_BYTES, CALLER, Hashing};
+use crate::s3::writes::open_source;
+
+const PARTS_MAX: u32 = 10_000;
+/// `data` counts against quotas up to its last part, so a part that comes far too early is kept apart.
+const AHEAD_MAX: u64 = 256;
+
+/// A part that is being written.
+struct Writing {
+    number: u32,
+    place: Place,
+    size: u64,
+    staged: Staged,
+}
+
+/// Creates the part's symlink if there is none, and so decides where its data goes.
+async fn claim(bucket: &Bucket, upload: &Upload, number: u32, length: u64) -> S3Result<Place> {
+    let (part, link) = (part_name(number), |target: String| Action::Symlink {
+        target: target.into_bytes(),
+    });
+    for _ in 0..ATTEMPTS {
+        let mut size = upload.size(bucket).await?;
+        let mut guards = vec![upload.is_at(DATA, Some(upload.data.inode))?, upload.is_at(&part, None)?];
+        let mut steps = vec![step(&upload.entry(&part)?, link("unfinished".to_owned()))];
+        if size.is_none() && length >= PART_MIN_BYTES && length.is_multiple_of(BLOCK_SIZE_BYTES as u64) {
+            size = Some(length);
+            guards.push(upload.is_at(SIZE, None)?);
+            steps.push(step(&upload.entry(SIZE)?, link(length.to_string())));
+        }
+        match bucket.commit(guards, steps).await {
+            Ok(()) => {
+                let size = size.filter(|&size| (1..=size).contains(&length) && size <= BODY_MAX_BYTES);
+                let offset = size.map(|size| (u64::from(number - 1) * size, size));
+                return Ok(offset
+                    .filter(|&(at, size)| at <= upload.data.length_bytes + AHEAD_MAX * size)
+                    .map_or(Place::Own, |(at, _)| Place::Data(at)));
+            }
+            Err(error) if error.code == ErrorCode::ConditionFailed => {
+                let client = bucket.client();
+                client
+                    .child(upload.inode, &name(DATA)?)
+                    .await
+                    .if_there()?
+                    .ok_or_else(|| s3_error!(NoSuchUpload))?;
+                if client.child(upload.inode, &name(&part)?).await.if_there()?.is_some() {
+                    return Ok(Place::Repeated);
+                }
+            }
+            failed => return failed.map(|()| Place::Own).or_s3(),
+        }
+    }
+    Err(keeps_changing())
+}
+
+async fn begin(bucket: &Bucket, upload: &Upload, number: i32, size: u64) -> S3Result<Writing> {
+    let number = u32::try_from(number).ok().filter(|it| (1..=PARTS_MAX).contains(it));
+    let number = number.ok_or_else(|| {
+        s3_error!(
+            InvalidArgument,
+            "Part number must be an integer between 1 and {PARTS_MAX}"
+        )
+    })?;
+    bucket.check_room(upload.inode, size).await.or_s3()?;
+    let place = claim(bucket, upload, number, size).await?;
+    let staged = match place {
+        Place::Data(offset) => bucket.client().stage_into(upload.data.inode, offset).await,
+        Place::Own | Place::Repeated => bucket.client().stage(CALLER, upload.inode).await,
+    };
+    Ok(Writing {
+        number,
+        place,
+        size,
+        staged: staged.if_there()?.ok_or_else(|| s3_error!(NoSuchUpload))?,
+    })
+}
+
+async fn finish(
+    bucket: &Bucket,
+    upload: &Upload,
+    Writing {
+        number,
+        place,
+        size,
+        staged,
+    }: Writing,
+    digests: &Digests,
+) -> S3Result<()> {
+    let now = SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_secs()
+        .cast_signed();
+    let part = Part {
+        place,
+        size,
+        etag: digests.etag.clone(),
+        checksum: digests.checksum.clone(),
+        time: Timestamp::from_parts(now, 0),
+    };
+    let (path, own) = (upload.entry(&part_name(number))?, upload.entry(&own_name(number))?);
+    let mut steps = match place {
+        Place::Data(_) => vec![step(
+            &upload.entry(DATA)?,
+            Action::Extend {
+                length_bytes: staged.end(),
+            },
+        )],
+        _ => vec![step(
+            &own,
+            Action::Put {
+                content: Content::Staged(staged.inode()),
+                length_bytes: size,
+                mode: 0o600.into(),
+            },
+        )],
+    };
+    steps.extend([
+        step(&path, Action::Remove),
+        step(
+            &path,
+            Action::Symlink {
+                target: serde_json::to_vec(&part).unwrap_or_default(),
+            },
+        ),
+    ]);
+    let guards = vec![upload.is_at(DATA, Some(upload.data.inode))?];
+    let commit = bucket.client().commit(
+        CALLER,
+        Atomic {
+            root: bucket.inode,
+            guards,
+            steps,
+            ..Atomic::default()
+        },
+        &[&staged],
+    );
+    match commit.await {
+        Err(error) if error.code == ErrorCode::ConditionFailed || is_gone(&error) => Err(s3_error!(NoSuchUpload)),
+        done => done.or_s3(),
+    }
+}
+
+pub(crate) async fn put_part(bucket: &Bucket, mut request: S3Request<UploadPartInput>) -> S3Result<UploadPartOutput> {
+    let body = request.input.body.take();
+    let (input, body) = (&request.input, transfer::Upload::new(&request, body)?);
+    let upload = Upload::find(bucket, &input.key, &input.upload_id).await?;
+    let algorithm = upload.description.algorithm;
+    if algorithm
+        .zip(body.algorithm)
+        .is_some_and(|(wanted, sent)| wanted != sent)
+    {
+        return Err(s3_error!(
+            InvalidRequest,
+            "The part has another checksum algorithm than its upload"
+        ));
+    }
+    let mut writing = begin(bucket, &upload, input.part_number, body.length).await?;
+    let digests = body.receive(Some(&mut writing.staged), algorithm).await?;
+    finish(bucket, &upload, writing, &digests).await?;
+    Ok(with_checksum!(
+        digests.checksum.as_ref(),
+        UploadPartOutput {
+            e_tag: Some(ETag::Strong(digests.etag.clone())),
+            ..UploadPartOutput::default()
+        }
+    ))
+}
+
+pub(crate) async fn copy_part(bucket: &Bucket, input: &UploadPartCopyInput) -> S3Result<UploadPartCopyOutput> {
+    let upload = Upload::find(bucket, &input.key, &input.upload_id).await?;
+    let conditions = Conditions {
+        if_match: input.copy_source_if_match.as_ref(),
+        if_none_match: input.copy_source_if_none_match.as_ref(),
+        if_modified_since: input.copy_source_if_modified_since.as_ref(),
+        if_unmodified_since: input.copy_source_if_unmodified_since.as_ref(),
+    };
+    let (object, source) = open_source(bucket, &input.copy_source, &conditions).await?;
+    let range = match input.copy_source_range.as_deref().map(dto::Range::parse) {
+        None => 0..object.size(),
+        Some(Ok(dto::Range::Int {
+            first,
+            last: Some(last),
+        })) if last < object.size() => first..last + 1,
+        Some(Ok(dto::Range::Int { last: Some(_), .. })) => return Err(s3_error!(InvalidRange)),
+        Some(_) => {
+            return Err(s3_error!(
+                InvalidArgument,
+                "x-amz-copy-source-range must be bytes=FIRST-LAST"
+            ));
+        }
+    };
+    if range.end - range.start > BODY_MAX_BYTES {
+        return Err(s3_error!(EntityTooLarge, "A part may have 5 GiB"));
+    }
+    let mut writing = begin(bucket, &upload, input.part_number, range.end - range.start).await?;
+    let mut hashing = Hashing::new(upload.description.algorithm);
+    if let Some(source) = source {
+        source
+            .copy(range, &mut writing.staged, Some(&mut hashing))
+            .await
+            .or_s3()?;
+    }
+    writing.staged.prepare().await.or_s3()?;
+    let digests = hashing.finish();
+    finish(bucket, &upload, writing, &digests).await?;
+    let result = with_checksum!(
+        digests.checksum.as_ref(),
+        CopyPartResult {
+            e_tag: Some(ETag::Strong(digests.etag.clone())),
+            last_modified: Some(SystemTime::now().into())
+        }
+    );
+    Ok(UploadPartCopyOutput {
+        copy_part_result: Some(result),
+        ..UploadPartCopyOutput::default()
+    })
+}
+
+pub(crate) async fn list_parts(bucket: &Bucket, input: ListPartsInput) -> S3Result<ListPartsOutput> {
+    use s3s::dto::Part as Listed;
+    let upload = Upload::find(bucket, &input.key, &input.upload_id).await?;
+    let (after, limit) = (
+        input.part_number_marker.unwrap_or(0),
+        input.max_parts.unwrap_or(PAGE_MAX).clamp(0, PAGE_MAX),
+    );
+    let all = upload.parts(bucket).await?.into_iter();
+    let mut later = all
+        .filter_map(|(number, part)| Some((number.cast_signed(), part?)))
+        .filter(|&(number, _)| number > after);
+    let listed = |(number, part): (i32, Part)| {
+        with_checksum!(
+            part.checksum.as_ref(),
+            Listed {
+                e_tag: Some(ETag::Strong(part.etag.clone())),
+                last_modified: Some(time(part.time)),
+                part_number: Some(number),
+                size: Some(part.size.cast_signed())
+            }
+        )
+    };
+    let parts: Vec<_> = later.by_ref().take(limit.unsigned_abs() as usize).map(listed).collect();
+    let owner = bucket.owner(bucket.visitor.identity.uid);
+    Ok(ListPartsOutput {
+        bucket: Some(input.bucket),
+        checksum_algorithm: upload.description.algorithm.map(|it| it.name().into()),
+        initiator: Some(Initiator {
+            display_name: owner.display_name.clone(),
+            id: owner.id.clone(),
+        }),
+        is_truncated: Some(later.next().is_some()),
+        key: Some(input.key),
+        max_parts: Some(limit),
+        next_part_number_marker: parts.last().and_then(|last| last.part_number),
+        owner: Some(owner),
+        part_number_marker: Some(after),
+        parts: Some(parts),
+        storage_class: Some("STANDARD".to_owned().into()),
+        upload_id: Some(input.upload_id),
+        ..ListPartsOutput::default()
+    })
+}

@@ -1,0 +1,123 @@
+//! What the leader knows of gateways: which of them run, and the bucket of requests that each user
+//! has for all of them. Pure. A new leader begins with full buckets.
+
+use std::collections::BTreeMap;
+
+use dfs_common::UserId;
+use dfs_common::wire::gateway::{GatewayStatus, Loan, Rate};
+
+/// A loan is the requests of this time. What a gateway leaves unused is lost to the others.
+const LOAN_MS: u64 = 20;
+const FORGOTTEN_MS: u64 = 600_000;
+const GATEWAYS_MAX: usize = 1_024;
+
+#[derive(Clone, Copy, Debug)]
+struct Bucket {
+    /// In thousandths of a request.
+    level: u64,
+    at_ms: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Gateways {
+    term: u64,
+    heard_ms: BTreeMap<String, u64>,
+    buckets: BTreeMap<UserId, Bucket>,
+}
+
+impl Gateways {
+    /// What it has heard in an earlier term is out of date.
+    fn enter(&mut self, term: u64, now_ms: u64) {
+        if self.term != term {
+            *self = Self {
+                term,
+                ..Self::default()
+            };
+        }
+        self.heard_ms.retain(|_, heard_ms| now_ms < *heard_ms + FORGOTTEN_MS);
+    }
+
+    pub(crate) fn report(&mut self, term: u64, now_ms: u64, name: String) {
+        self.enter(term, now_ms);
+        self.buckets.retain(|_, bucket| now_ms < bucket.at_ms + FORGOTTEN_MS);
+        if self.heard_ms.len() < GATEWAYS_MAX || self.heard_ms.contains_key(&name) {
+            self.heard_ms.insert(name, now_ms);
+        }
+    }
+
+    pub(crate) fn leave(&mut self, name: &str) {
+        self.heard_ms.remove(name);
+    }
+
+    pub(crate) fn status(&mut self, term: u64, now_ms: u64) -> Vec<GatewayStatus> {
+        self.enter(term, now_ms);
+        let all = self.heard_ms.iter();
+        all.map(|(name, &heard_ms)| GatewayStatus {
+            name: name.clone(),
+            silent_ms: now_ms.saturating_sub(heard_ms),
+        })
+        .collect()
+    }
+
+    pub(crate) fn lend(&mut self, (term, now_ms): (u64, u64), user: UserId, rate: Rate) -> Loan {
+        let gateways = self
+            .status(term, now_ms)
+            .iter()
+            .filter(|it| !it.is_down())
+            .count()
+            .max(1) as u32;
+        let Rate::Limited { per_second, burst } = rate else {
+            return Loan {
+                rate,
+                requests: u32::MAX,
+                retry_ms: 0,
+                gateways,
+            };
+        };
+        let (per_ms, full) = (u64::from(per_second.max(1)), u64::from(burst) * 1_000);
+        let bucket = self.buckets.entry(user).or_insert(Bucket {
+            level: full,
+            at_ms: now_ms,
+        });
+        let level = bucket
+            .level
+            .saturating_add(now_ms.saturating_sub(bucket.at_ms).saturating_mul(per_ms))
+            .min(full);
+        let wanted = (per_ms * LOAN_MS / 1_000).clamp(1, u64::from(burst.max(1)));
+        let requests = wanted.min(level / 1_000);
+        *bucket = Bucket {
+            level: level - requests * 1_000,
+            at_ms: now_ms,
+        };
+        let retry_ms = if requests == 0 {
+            (wanted * 1_000 - level).div_ceil(per_ms)
+        } else {
+            0
+        };
+        Loan {
+            rate,
+            requests: requests as u32,
+            retry_ms: retry_ms as u32,
+            gateways,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_gets_the_burst_and_then_the_rate_however_often_gateways_ask() {
+        for every_ms in [1, 7, 15] {
+            let mut gateways = Gateways::default();
+            let mut lend = |now_ms, user| gateways.lend((1, now_ms), UserId(user), Rate::default()).requests;
+            let flood: u32 = (0..=10_000)
+                .step_by(every_ms)
+                .map(|now_ms| lend(now_ms, 1) + lend(now_ms, 1))
+                .sum();
+            assert!((1_095..=1_100).contains(&flood), "{flood}");
+            assert_eq!(lend(10_000, 2), 2);
+        }
+    }
+}

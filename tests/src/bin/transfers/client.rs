@@ -1,0 +1,119 @@
+//! One client: makes transfers and reads all accounts, and prints what was acknowledged.
+
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::path::Path;
+use std::time::SystemTime;
+
+use dfs_client::fs::{FileSystem, Transaction};
+use serde::{Deserialize, Serialize};
+
+use crate::checker::{ACCOUNTS, Transfer, Version};
+
+/// A mistake that amounts to a broken transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Bug {
+    /// The commit does not depend on what was read.
+    Unguarded,
+    /// Debit and credit are two commits.
+    Torn,
+    /// A reader does not confirm what it has read.
+    Unvalidated,
+    /// A transfer is acknowledged before its commit.
+    EarlyAck,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Note {
+    Acknowledged(u64),
+    /// The client was told that nothing was changed.
+    Refused(u64),
+    Read(Vec<Version>),
+}
+
+fn note(note: &Note) -> io::Result<()> {
+    // In one write, because all clients append to one file.
+    io::Write::write_all(&mut io::stdout(), (serde_json::to_string(note)? + "\n").as_bytes())
+}
+
+fn random() -> u64 {
+    RandomState::new().hash_one(0)
+}
+
+fn path(account: usize) -> String {
+    format!("accounts/{account}")
+}
+
+async fn read(tx: &mut Transaction, account: usize) -> io::Result<Version> {
+    Ok(serde_json::from_slice(&tx.read(path(account)).await?)?)
+}
+
+pub(crate) async fn run(cluster: &Path, bug: Option<Bug>) -> anyhow::Result<()> {
+    let dfs = FileSystem::connect(cluster).await?;
+    loop {
+        // In turn with locks and without. A reader of all accounts rarely succeeds without.
+        let is_locking = SystemTime::UNIX_EPOCH.elapsed()?.as_secs() % 6 < 4 && bug.is_none();
+        let (mut tx, id) = (dfs.begin("transfer"), random());
+        let done = if id.is_multiple_of(100) && (is_locking || bug == Some(Bug::Unvalidated)) {
+            audit(tx, bug).await
+        } else {
+            let from = random() as usize % ACCOUNTS;
+            let pair = [from, (from + 1 + random() as usize % (ACCOUNTS - 1)) % ACCOUNTS];
+            let work = async {
+                // One at a time and in any order, so that there are deadlocks.
+                for account in pair.into_iter().filter(|_| is_locking) {
+                    tx.lock(&[path(account)]).await?;
+                }
+                transfer(&dfs, tx, id, pair, bug).await
+            };
+            work.await
+        };
+        match done {
+            Err(error) if Transaction::is_conflict(&error) => note(&Note::Refused(id))?,
+            done => done?,
+        }
+    }
+}
+
+async fn audit(mut tx: Transaction, bug: Option<Bug>) -> io::Result<()> {
+    tx.lock(&(0..ACCOUNTS).map(path).collect::<Vec<_>>()).await?;
+    let mut all = Vec::new();
+    for account in 0..ACCOUNTS {
+        all.push(read(&mut tx, account).await?);
+    }
+    if bug != Some(Bug::Unvalidated) {
+        tx.commit().await?;
+    }
+    note(&Note::Read(all))
+}
+
+async fn transfer(
+    dfs: &FileSystem,
+    mut tx: Transaction,
+    id: u64,
+    accounts: [usize; 2],
+    bug: Option<Bug>,
+) -> io::Result<()> {
+    let before = [read(&mut tx, accounts[0]).await?, read(&mut tx, accounts[1]).await?];
+    let transfer = Transfer {
+        accounts,
+        before,
+        amount: (id % 50).cast_signed() + 1,
+    };
+    if bug == Some(Bug::Unguarded) {
+        tx = dfs.begin("transfer");
+    }
+    let [debit, credit] = transfer.after(id);
+    tx.write(format!("receipts/{id}"), serde_json::to_vec(&transfer)?)
+        .await?;
+    tx.write(path(accounts[0]), serde_json::to_vec(&debit)?).await?;
+    if bug == Some(Bug::Torn) {
+        std::mem::replace(&mut tx, dfs.begin("transfer")).commit().await?;
+    }
+    tx.write(path(accounts[1]), serde_json::to_vec(&credit)?).await?;
+    if bug == Some(Bug::EarlyAck) {
+        note(&Note::Acknowledged(id))?;
+    }
+    tx.commit().await?;
+    note(&Note::Acknowledged(id))
+}

@@ -1,0 +1,126 @@
+//! The S3 gateway with real clients, and the disk cache.
+
+use dfs_tests::DevCluster;
+
+use super::script;
+
+/// `gateway NAME [OPTIONS]` starts one at `$NAME`. `boto` runs Python with clients for two users.
+pub(super) const GATEWAYS: &str = r#"
+gateway() {
+    local name=$1 at=127.0.0.1:$(port); shift
+    dfs gateway --listen $at "$@" > $name.ready 2>> $D/log/gateway-$name.log &
+    export $name=http://$at ${name}_pid=$!
+    soon grep -q ready $name.ready
+}
+chmod 1777 $M
+for user in alice bob; do dfs user add $user > /dev/null; dfs s3 key add $user -o json > $user.json; done
+export AWS_ACCESS_KEY_ID=$(jq -r .access_key alice.json) AWS_SECRET_ACCESS_KEY=$(jq -r .secret_key alice.json)
+export AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
+cat > common.py <<'END'
+import boto3, botocore, concurrent.futures, hashlib, json, os, socket, subprocess, time, urllib.request
+M = os.environ["M"]
+def client(user, at="ONE"):
+    key = json.load(open(f"{user}.json"))
+    config = botocore.config.Config(retries={"total_max_attempts": 1}, signature_version="s3v4", max_pool_connections=64, read_timeout=int(os.environ.get("PATIENCE", 60)))
+    return boto3.client("s3", endpoint_url=os.environ[at], config=config,
+        aws_access_key_id=key["access_key"], aws_secret_access_key=key["secret_key"])
+def code(call, **arguments):
+    try: call(**arguments)
+    except botocore.exceptions.ClientError as error: return error.response["Error"]["Code"]
+def same(got, wanted): assert got == wanted, f"{got!r:.300} is not {wanted!r:.300}"
+def together(work, items):
+    with concurrent.futures.ThreadPoolExecutor(len(items)) as pool: return list(pool.map(work, items))
+END
+boto() { "$(dirname "$(command -v s3cmd)")/python" -c "from common import *
+$(cat)"; }
+"#;
+
+const OBJECTS: &str = r#"
+gateway ONE; gateway TWO; dfs s3 limit set unlimited > /dev/null
+boto <<'END'
+s3, two, bob, B = client("alice"), client("alice", "TWO"), client("bob"), {"Bucket": "first"}
+get = lambda key, **more: two.get_object(**B, Key=key, **more)["Body"].read()
+s3.create_bucket(**B)
+tag = s3.put_object(**B, Key="a/b c+é", Body=b"hello", Metadata={"k": "v"}, Tagging="t=1")["ETag"]
+same(tag, f'"{hashlib.md5(b"hello").hexdigest()}"')
+same((get("a/b c+é"), get("a/b c+é", Range="bytes=1-2"), open(f"{M}/first/a/b c+é").read()), (b"hello", b"el", "hello"))
+same(two.head_object(**B, Key="a/b c+é")["Metadata"], {"k": "v"})
+same(two.get_object_tagging(**B, Key="a/b c+é")["TagSet"], [{"Key": "t", "Value": "1"}])
+with open(f"{M}/first/a/b c+é", "a") as file: file.write("!")
+same((get("a/b c+é"), code(get, key="a/b c+é", IfMatch=tag)), (b"hello!", "PreconditionFailed"))
+same(urllib.request.urlopen(s3.generate_presigned_url("get_object", {**B, "Key": "a/b c+é"})).read(), b"hello!")
+
+keys = sorted(["a/b c+é", "a-", "a.b/c", "a0", "a/a/a", "b"])
+for key in keys[:3] + keys[4:]: s3.put_object(**B, Key=key)
+pages = list(two.get_paginator("list_objects_v2").paginate(**B, PaginationConfig={"PageSize": 2}))
+same([it["Key"] for page in pages for it in page["Contents"]], keys)
+same([it["Prefix"] for it in two.list_objects(**B, Delimiter="/")["CommonPrefixes"]], ["a.b/", "a/"])
+
+parts = [os.urandom(5 << 20), os.urandom(5 << 20), b"end"]
+U = {**B, "Key": "large", "UploadId": s3.create_multipart_upload(**B, Key="large")["UploadId"]}
+tags = {n: (s3, two)[n % 2].upload_part(**U, PartNumber=n, Body=parts[n - 1])["ETag"] for n in (2, 3, 1)}
+same(code(get, key="large"), "NoSuchKey")
+two.complete_multipart_upload(**U, MultipartUpload={"Parts": [{"PartNumber": n, "ETag": tags[n]} for n in (1, 2, 3)]})
+s3.copy_object(**B, Key="copy", CopySource="first/large")
+same((get("large"), get("copy")), (b"".join(parts),) * 2)
+
+def race(n): return code((s3, two)[n % 2].put_object, **B, Key="race", Body=b"%d" % n, IfNoneMatch="*")
+answers = together(race, range(32))
+same((answers.count(None), answers.count("PreconditionFailed"), get("race")), (1, 31, b"%d" % answers.index(None)))
+
+os.symlink("/", f"{M}/first/out"); open(f"{M}/secret", "w").write("x"); os.symlink("../secret", f"{M}/first/leak")
+same([code(get, key=key) for key in ("out/secret", "leak")], ["NoSuchKey"] * 2)
+for key in "../up", "x//y", "nul\0", "a0/below", "a": assert code(s3.put_object, **B, Key=key, Body=b"x"), key
+same(code(s3.put_object, **B, Key="wrong", Body=b"x", ChecksumCRC32="AAAAAA=="), "BadDigest")
+same(code(s3.put_object, **B, Key="wrong", Body=b"x", ContentMD5="A" * 22 + "=="), "BadDigest")
+url = urllib.parse.urlparse(s3.generate_presigned_url("put_object", {**B, "Key": "wrong"}))
+with socket.create_connection((url.hostname, url.port)) as cut:
+    cut.sendall(f"PUT {url.path}?{url.query} HTTP/1.1\r\nHost: {url.netloc}\r\nContent-Length: 9\r\n\r\nhalf".encode())
+    cut.shutdown(socket.SHUT_WR); cut.recv(99)
+same((code(get, key="wrong"), code(s3.put_bucket_policy, **B, Policy="{}")), ("NoSuchKey", "NotImplemented"))
+
+same([code(bob.put_object, **B, Key="bobs"), code(bob.delete_object, **B, Key="b")], ["AccessDenied"] * 2)
+same(bob.get_object(**B, Key="b")["ContentLength"], 0)
+subprocess.run("dfs s3 limit set 1 --user bob", shell=True, check=True); time.sleep(1.5)
+assert "SlowDown" in together(lambda _: code(bob.list_buckets), range(20))
+subprocess.run("dfs s3 limit unset --user bob; dfs s3 key revoke $(jq -r .access_key bob.json)", shell=True, check=True)
+same(code(client("bob", "TWO").get_object, **B, Key="b"), "InvalidAccessKeyId")
+time.sleep(1); same(code(bob.get_object, **B, Key="b"), "AccessDenied")
+s3.delete_objects(**B, Delete={"Objects": [{"Key": key} for key in keys + ["large", "copy", "race"]]})
+os.remove(f"{M}/first/out"); os.remove(f"{M}/first/leak")
+s3.delete_bucket(**B)
+END
+mkdir -p tree/sub; seq 2000000 > tree/sub/numbers; echo 1 > 'tree/odd & name'
+aws --endpoint-url $ONE s3 mb s3://second > /dev/null
+dfs s3 key add alice --permissions read,write -o json > keeper.json
+keeper() { AWS_ACCESS_KEY_ID=$(jq -r .access_key keeper.json) AWS_SECRET_ACCESS_KEY=$(jq -r .secret_key keeper.json) aws --endpoint-url $ONE s3 "$@"; }
+keeper sync --only-show-errors tree s3://second/tree; diff -r tree $M/second/tree; is "$(ls -A $M/second)" tree
+fails AccessDenied keeper rm s3://second/tree/sub/numbers
+s3cmd -q -c /dev/null --no-ssl --host ${TWO#*//} --host-bucket ${TWO#*//} --region us-east-1 sync s3://second/tree/ back/; diff -r tree back
+says alice dfs audit tail
+
+bearer() { curl -s -H "Authorization: Bearer $1" $2/second/tree/odd%20%26%20name; }
+token=$(dfs s3 token --as alice); gateway PROXIED --behind-tls --grace 2s
+is "$(bearer $token $PROXIED)" 1; says '<Code>' bearer $token $ONE
+says '<Code>' bearer "$(dfs token issue $M --as alice --permissions read --for 1h 2> /dev/null)" $PROXIED
+is "$(dfs status -o json | jq '[.gateways[] | select(.state == "up")] | length')" 3
+kill $PROXIED_pid; soon fails 503 curl -fsS $PROXIED/_dfs/ready; wait $PROXIED_pid
+is "$(dfs status -o json | jq '.gateways | length')" 2
+"#;
+
+const CACHE: &str = r#"
+seq 1000000 | sed 's/$/ plain/' > $M/file; mkdir cached; dfs mount cached -o cache=cache,cache_size=64M
+fails 'has no disk cache' dfs warm $M/file
+dfs warm cached/file > /dev/null
+full() { [ $(du -sb cache | cut -f1) -ge $(stat -c %s $M/file) ]; }
+soon full; ! grep -rq plain cache || false
+printf changed | dd of=$M/file bs=1 seek=5000000 conv=notrunc status=none
+cmp $M/file cached/file; dfs warm cached/file > /dev/null
+dfs umount cached; for piece in cache/*/*; do printf rot | dd of=$piece bs=1 seek=500 conv=notrunc status=none; done
+dfs mount cached -o cache=cache; cmp $M/file cached/file
+"#;
+
+#[test]
+fn clients_and_mounts_see_the_same_objects() {
+    script(&DevCluster::up(), &format!("{GATEWAYS}{OBJECTS}{CACHE}"));
+}
