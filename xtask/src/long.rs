@@ -141,7 +141,7 @@ const ALL: &[Long] = &[
     Long {
         name: "transfers",
         takes: "12 min",
-        what: "transactions of 16 clients while they and servers are killed; or --planted --seconds 20",
+        what: "transactions of 16 clients while they and servers are killed; or --planted --seconds 20 --clients 4",
         run: |more| harness("transfers", more),
     },
     Long {

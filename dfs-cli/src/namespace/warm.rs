@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc;
 
+use dfs_common::clone::SHARED_ATTRIBUTE;
 use dfs_common::policy::CACHE_ATTRIBUTE;
 use parking_lot::Mutex;
 use rustix::fs::OFlags;
@@ -23,6 +24,7 @@ struct Totals {
     files: AtomicU64,
     bytes: AtomicU64,
     failed: AtomicU64,
+    clones: AtomicU64,
 }
 
 pub(crate) fn run(arguments: &WarmArgs) -> Outcome {
@@ -32,13 +34,21 @@ pub(crate) fn run(arguments: &WarmArgs) -> Outcome {
         .map(|path| Place::of_directory(path).and_then(|place| Ok((limit_of(&place)?, place))));
     let mut code = Code::Ok;
     for (limit, place) in places.collect::<Outcome<Vec<_>>>()? {
-        let Totals { files, bytes, failed } = warm(&place)?;
+        let Totals {
+            files,
+            bytes,
+            failed,
+            clones,
+        } = warm(&place)?;
         let (bytes, named) = (bytes.into_inner(), place.path.display());
         output::line(&format!(
             "{named}: read {} files, {}",
             files.into_inner(),
             output::bytes(bytes)
         ));
+        if let clones @ 1.. = clones.into_inner() {
+            output::complain(&format!("{clones} of them are clones, whose shared data is not cached"));
+        }
         if bytes > limit {
             output::complain(&format!(
                 "the cache holds only {}; see the mount option cache_size",
@@ -78,6 +88,7 @@ fn warm(place: &Place) -> Outcome<Totals> {
                     match read(&path, &mut buffer) {
                         Ok(bytes) => {
                             totals.files.fetch_add(1, Relaxed);
+                            totals.clones.fetch_add(is_clone(&path).into(), Relaxed);
                             totals.bytes.fetch_add(bytes, Relaxed);
                         }
                         Err(error) if is_gone(&error) => {}
@@ -116,4 +127,9 @@ fn read(path: &Path, buffer: &mut [u8]) -> io::Result<u64> {
             more => bytes += more as u64,
         }
     }
+}
+
+fn is_clone(path: &Path) -> bool {
+    let mut value = [0; 20];
+    rustix::fs::getxattr(path, SHARED_ATTRIBUTE, &mut value[..]).is_ok_and(|length| &value[..length] != b"0")
 }

@@ -129,6 +129,7 @@ impl Changes<'_> {
                 self.transaction
                     .symlink(fs::read_link(self.upper.join(path))?, path)
                     .await?;
+                self.attributes(path, new, None).await?;
             }
             kind if kind.is_file() => {
                 let content = tokio::fs::File::open(self.upper.join(path)).await?;
@@ -168,7 +169,7 @@ impl Changes<'_> {
         let keeps_time = !self.ran.contains(&new.modified()?)
             && (new.is_file() || old.is_none_or(|old| old.modified().ok() != new.modified().ok()));
         let set = SetAttributes {
-            mode: (given != Some(mode)).then_some(mode),
+            mode: (given != Some(mode) && !new.is_symlink()).then_some(mode),
             uid: (is_root && new.uid() != old.map_or(uid, Metadata::uid)).then(|| new.uid()),
             gid: (new.gid() != old.map_or(gid, Metadata::gid) && (is_root || new.gid() != gid)).then(|| new.gid()),
             mtime: keeps_time.then(|| SetTime::To(Timestamp::from_parts(seconds, nanos))),

@@ -28,7 +28,13 @@ struct View {
 
 pub(super) fn run(show: &ShowArgs) -> Outcome {
     let (all, paths) = block_on(async {
-        let client = config::find(&show.cluster)?.connect_admin().await?;
+        let loaded = config::find(&show.cluster)?;
+        if dfs_common::UserId::of(loaded.strongest_credentials()?.name()).is_some() {
+            return Err(crate::failure::Failure::new(
+                "only hosts and administrators may list transactions",
+            ));
+        }
+        let client = loaded.connect_admin().await?;
         let all = client.transactions().await?;
         let locks = all
             .iter()

@@ -32,7 +32,7 @@ const REFUSED_FOR: Duration = Duration::from_secs(1);
 /// Unknown credentials that are looked up at a time. Anybody can cause that.
 const LOOKUPS_MAX: usize = 8;
 const LOOKUP_TIME: Duration = Duration::from_secs(10);
-/// A refusal is held back this long at most, so that a flood costs little processor time.
+/// A refusal is held back this long, so that a flood costs little processor time.
 const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 /// KiB of bodies in memory, for all callers and for one.
 const ROOM_KIB: usize = 512 << 10;
@@ -259,7 +259,7 @@ impl Edge {
             return Ok(());
         };
         Count::GatewayThrottled.add(1);
-        tokio::time::sleep(wait.min(REFUSAL_DELAY)).await;
+        tokio::time::sleep(REFUSAL_DELAY).await;
         Err(wait.as_secs() + 1)
     }
 

@@ -94,6 +94,9 @@ impl Front {
             _ => {}
         }
         let operation = self.operation(&request);
+        // hyper sends no `100 Continue` for an empty body, and botocore then misreads the next answer.
+        let is_last =
+            request.headers().contains_key(hyper::header::EXPECT) && hyper::body::Body::is_end_stream(request.body());
         let span = Span::request(
             operation.name(),
             About::default(),
@@ -111,6 +114,7 @@ impl Front {
                 .or_insert(HeaderValue::from_static("application/xml"));
         }
         let headers = response.headers_mut();
+        headers.extend(is_last.then(|| (hyper::header::CONNECTION, HeaderValue::from_static("close"))));
         // A page in a bucket must not run as a page of the gateway.
         headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

@@ -267,10 +267,25 @@ impl Bucket {
             };
             match staged.await {
                 Err(error) if is_gone(&error) && error.code != ErrorCode::NotDirectory => {}
+                // A file's mode refuses the search before anything says that it is no directory.
+                Err(error) if error.code == ErrorCode::AccessDenied && self.has_file_above(key).await => {
+                    return Err(of_cluster(ErrorCode::NotDirectory.into()));
+                }
                 staged => return staged.or_s3(),
             }
         }
         Err(s3_error!(NoSuchBucket))
+    }
+
+    async fn has_file_above(&self, key: &Key) -> bool {
+        let mut at = self.inode;
+        for name in key.above() {
+            match self.client().lookup(at, name).await {
+                Ok(found) if found.kind == FileKind::Directory => at = found.inode,
+                found => return found.is_ok(),
+            }
+        }
+        false
     }
 
     /// The guards under which the conditions of a write hold.

@@ -46,7 +46,12 @@ pub(super) fn of_cluster(error: Error) -> S3Error {
         ErrorCode::FileTooBig => S3ErrorCode::EntityTooLarge,
         ErrorCode::NoKey => S3ErrorCode::InvalidObjectState,
         ErrorCode::OtherVolume | ErrorCode::ArgumentTooBig => S3ErrorCode::InvalidRequest,
-        ErrorCode::QuotaExceeded => return custom("QuotaExceeded", StatusCode::FORBIDDEN, detail),
+        ErrorCode::QuotaExceeded => {
+            let why = Some(detail)
+                .filter(|it| !it.is_empty())
+                .unwrap_or_else(|| "The volume has no room for this object".to_owned());
+            return custom("QuotaExceeded", StatusCode::FORBIDDEN, why);
+        }
         ErrorCode::NoSpace => return custom("InsufficientStorage", StatusCode::INSUFFICIENT_STORAGE, detail),
         ErrorCode::IsDirectory | ErrorCode::NotDirectory | ErrorCode::Exists | ErrorCode::TooManyLinks => {
             return custom(

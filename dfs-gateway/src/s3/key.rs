@@ -37,7 +37,7 @@ impl Key {
                 "A key may have {KEY_MAX_BYTES} bytes, in {DEPTH_MAX} parts of {NAME_MAX_BYTES} bytes"
             ));
         }
-        if !is_printable(text) || text.starts_with(UPLOADS) {
+        if !is_printable(text) || is_upload(text) {
             return Err(s3_error!(
                 InvalidArgument,
                 "A key may neither have control characters nor begin with {UPLOADS}"
@@ -57,6 +57,15 @@ impl Key {
     pub(super) fn last(&self) -> &ValidName {
         &self.names[self.names.len() - 1]
     }
+}
+
+/// Where the root of a volume shows its snapshots.
+pub(super) const SNAPSHOTS: &str = ".snapshots/";
+
+/// Unfinished uploads are no objects, also in a snapshot of the bucket.
+pub(super) fn is_upload(key: &str) -> bool {
+    let in_snapshot = key.strip_prefix(SNAPSHOTS).and_then(|rest| rest.split_once('/'));
+    in_snapshot.map_or(key, |(_, key)| key).starts_with(UPLOADS)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use s3s::{S3Result, s3_error};
 
 use super::bucket::{Bucket, Object};
 use super::error::{OrS3, is_gone};
-use super::key::{KEY_MAX_BYTES, Key, UPLOADS};
+use super::key::{KEY_MAX_BYTES, Key, is_upload};
 use super::names::Sorted;
 
 pub(super) const PAGE_MAX: i32 = 1_000;
@@ -126,7 +126,7 @@ impl Walk<'_> {
             };
             level.next += 1;
             let parent = level.inode;
-            if key.starts_with(UPLOADS) || key.len() > KEY_MAX_BYTES {
+            if is_upload(&key) || key.len() > KEY_MAX_BYTES {
                 continue;
             }
             if let Some(group) = self.query.group(&key) {

@@ -17,7 +17,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::bucket::{ATTEMPTS, Bucket, Object, Publication, step};
 use super::checksum::Algorithm;
 use super::error::{OrS3, keeps_changing};
-use super::key::Key;
+use super::key::{Key, SNAPSHOTS};
 use super::reads::{Conditions, check_version};
 use super::record::{self, Digests, IMPLICIT, RECORD, Record, made_up_etag, stamp_of, time};
 use super::tags::Tags;
@@ -239,6 +239,14 @@ fn is_meant(object: &Object, which: &ObjectIdentifier) -> bool {
 pub(super) async fn remove(bucket: &Bucket, which: &ObjectIdentifier) -> S3Result<()> {
     check_version(which.version_id.as_deref())?;
     let Ok(key) = Key::parse(&which.key) else { return Ok(()) };
+    if which.key.starts_with(SNAPSHOTS)
+        && bucket
+            .find(&key)
+            .await?
+            .is_some_and(|it| it.attributes.inode.snapshot() != bucket.inode.snapshot())
+    {
+        return Err(s3_error!(AccessDenied, "A snapshot is read-only"));
+    }
     let is_conditional = which.e_tag.is_some() || which.size.is_some() || which.last_modified_time.is_some();
     let prune = |depth| {
         step(

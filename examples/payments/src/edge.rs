@@ -18,11 +18,15 @@ use hyper::body::Incoming;
 use hyper::{Method, Request, Response, StatusCode, header};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 
 use crate::ledger::{self, Payment, Stages, Verdict};
 
 const BODY_MAX_BYTES: usize = 1_024;
 const BODY_TIME: Duration = Duration::from_secs(5);
+
+/// Payments in progress. More would only wait for each other's locks, at the leader's expense.
+static TURNS: Semaphore = Semaphore::const_new(8);
 
 type Answer = (StatusCode, String);
 
@@ -101,6 +105,7 @@ async fn handle(edge: &Edge, bank: InodeId, request: Request<Incoming>, stages: 
         .await
         .ok_or((StatusCode::BAD_REQUEST, usage.to_owned()))?;
     let visitor = edge.visitor(&identity).await.map_err(refused)?;
+    let _turn = TURNS.acquire().await;
     stages.end("route");
     let (status, text) = match ledger::pay(&FileSystem::from(visitor.client.clone()), bank, &id, payment, stages).await
     {

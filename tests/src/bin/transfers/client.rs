@@ -51,24 +51,24 @@ async fn read(tx: &mut Transaction, account: usize) -> io::Result<Version> {
 pub(crate) async fn run(cluster: &Path, bug: Option<Bug>) -> anyhow::Result<()> {
     let dfs = FileSystem::connect(cluster).await?;
     loop {
-        // In turn with locks and without. A reader of all accounts rarely succeeds without.
-        let is_locking = SystemTime::UNIX_EPOCH.elapsed()?.as_secs() % 6 < 4 && bug.is_none();
+        let second = SystemTime::UNIX_EPOCH.elapsed()?.as_secs() % 8;
         let (mut tx, id) = (dfs.begin("transfer"), random());
-        let done = if id.is_multiple_of(100) && (is_locking || bug == Some(Bug::Unvalidated)) {
-            audit(tx, bug).await
-        } else {
-            let from = random() as usize % ACCOUNTS;
-            let pair = [from, (from + 1 + random() as usize % (ACCOUNTS - 1)) % ACCOUNTS];
-            let work = async {
-                // One at a time and in any order, so that there are deadlocks.
-                for account in pair.into_iter().filter(|_| is_locking) {
-                    tx.lock(&[path(account)]).await?;
+        let from = random() as usize % ACCOUNTS;
+        let pair = [from, (from + 1 + random() as usize % (ACCOUNTS - 1)) % ACCOUNTS];
+        let work = async {
+            // The clients take turns with locks in order, in any order, and none.
+            match (second, bug) {
+                (0..2, None) | (_, Some(Bug::Unvalidated)) if id.is_multiple_of(30) => return audit(tx, bug).await,
+                (0..4, None) => tx.lock(&pair.map(path)).await?,
+                (4..6, None) => {
+                    tx.lock(&[path(pair[0])]).await?;
+                    tx.lock(&[path(pair[1])]).await?;
                 }
-                transfer(&dfs, tx, id, pair, bug).await
-            };
-            work.await
+                _ => {}
+            }
+            transfer(&dfs, tx, id, pair, bug).await
         };
-        match done {
+        match work.await {
             Err(error) if Transaction::is_conflict(&error) => note(&Note::Refused(id))?,
             done => done?,
         }

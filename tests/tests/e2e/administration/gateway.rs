@@ -70,7 +70,9 @@ same((answers.count(None), answers.count("PreconditionFailed"), get("race")), (1
 
 os.symlink("/", f"{M}/first/out"); open(f"{M}/secret", "w").write("x"); os.symlink("../secret", f"{M}/first/leak")
 same([code(get, key=key) for key in ("out/secret", "leak")], ["NoSuchKey"] * 2)
-for key in "../up", "x//y", "nul\0", "a0/below", "a": assert code(s3.put_object, **B, Key=key, Body=b"x"), key
+same([code(s3.put_object, **B, Key=key, Body=b"x") for key in ("../up", "x//y", "nul\0")], ["InvalidArgument"] * 3)
+same([code(s3.put_object, **B, Key=key, Body=b"x") for key in ("a0/below", "a0/far/below", "a")], ["KeyConflict"] * 3)
+for body in b"", b"x", b"": s3.put_object(**B, Key="b", Body=body)
 same(code(s3.put_object, **B, Key="wrong", Body=b"x", ChecksumCRC32="AAAAAA=="), "BadDigest")
 same(code(s3.put_object, **B, Key="wrong", Body=b"x", ContentMD5="A" * 22 + "=="), "BadDigest")
 url = urllib.parse.urlparse(s3.generate_presigned_url("put_object", {**B, "Key": "wrong"}))
@@ -98,6 +100,11 @@ keeper sync --only-show-errors tree s3://second/tree; diff -r tree $M/second/tre
 fails AccessDenied keeper rm s3://second/tree/sub/numbers
 s3cmd -q -c /dev/null --no-ssl --host ${TWO#*//} --host-bucket ${TWO#*//} --region us-east-1 sync s3://second/tree/ back/; diff -r tree back
 says alice dfs audit tail
+dfs volume create $M/kept > /dev/null; chmod 777 $M/kept; echo x > $M/kept/k
+kept() { aws --endpoint-url $ONE s3api "$@" --bucket kept; }
+kept create-multipart-upload --key unfinished > /dev/null; dfs snapshot create $M/kept --name then > /dev/null
+is "$(kept list-objects-v2 --prefix .snapshots/then/ | jq -r .Contents[].Key)" .snapshots/then/k
+fails AccessDenied kept delete-object --key .snapshots/then/k
 
 bearer() { curl -s -H "Authorization: Bearer $1" $2/second/tree/odd%20%26%20name; }
 token=$(dfs s3 token --as alice); gateway PROXIED --behind-tls --grace 2s

@@ -15,7 +15,7 @@ begin='mkdir -p sub/deep gone/x same; echo a > a; echo b > b; echo k > keep; ech
 change='echo more >> a; mv b c; rm -r gone same was-file link; mkdir same was-file; echo n > same/new; mv sub moved
     rmdir was-directory; echo w > was-directory; ln -s c link; chmod 600 keep; chown 7:8 a; setfattr -x user.old a
     setfattr -n user.new -v 2 keep; seq 500000 > "odd, name:"; touch -d 2001-01-01 dated; mkdir -m 500 closed; : > empty
-    setfacl -m u:9:r dated'
+    setfacl -m u:9:r dated; chown -h 5:6 link'
 for top in model $M/d; do (cd $top; sh -ec "$begin"); done
 (cd model; sh -ec "$change")
 listing() { (cd $1; find . -printf '%p %y %m %U %G %l\n' | sort; getfattr -hRd . | sort; getfacl dated; stat -c %Y dated); }
