@@ -508,9 +508,11 @@ pub(crate) struct MountArgs {
     pub(crate) foreground: bool,
     /// ro, rw, nodev (default), dev, nosuid (default), suid, exec, noexec, noatime (default),
     /// relatime, sync, dirsync, noacl, allow_other, noallow_other; read=LEVEL, write=LEVEL (ONE,
-    /// QUORUM, ALL) or profile=NAME override every file's policy; token=FILE; cache=DIR and cache_size=SIZE for a disk cache; rack=NAME and site=NAME to prefer replicas there; wait=TIME for a
-    /// cluster that does not answer yet (80s with _netdev or nofail); remount; SELinux contexts
-    /// (comma-separated). In fstab, write allow_dev and allow_suid for dev and suid
+    /// QUORUM, ALL) or profile=NAME override every file's policy; token=FILE; cache=DIR and
+    /// cache_size=SIZE for a disk cache; rack=NAME and site=NAME to prefer replicas there;
+    /// wait=TIME for a cluster that does not answer yet (80s with _netdev or nofail); remount;
+    /// SELinux contexts (comma-separated). In fstab, write allow_dev and allow_suid for dev and
+    /// suid
     #[arg(short = 'o', value_name = "OPTIONS")]
     pub(crate) options: Vec<String>,
     /// Export metrics for Prometheus at this address, as with -o metrics=ADDRESS:PORT

@@ -28,12 +28,12 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::data::cached::Cached;
 use crate::disk_cache::DiskCache;
 use crate::kernel::Kernel;
 use crate::leader::{Leader, mismatch};
 use crate::meta::refusals::ReportedUpTo;
 use crate::mount::Mount;
+use crate::mount::cached::Cached;
 use crate::mount::reason::Reason;
 use crate::network::ClientNetwork;
 

@@ -1,8 +1,8 @@
 //! A bounded cache of sealed blocks on a local disk. It has no plaintext and no key.
 //!
 //! Each file is one piece of a chunk, with the version that the chunk had. A version identifies the
-//! content, so the cache needs no recovery: a piece is used only once its version is known to be the
-//! present one, and a damaged one fails to decrypt.
+//! content, so the cache needs no recovery: a piece is used only once its version is known to be
+//! the present one, and a damaged one fails to decrypt.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -48,8 +48,8 @@ pub struct DiskCache {
 }
 
 impl DiskCache {
-    /// Creates the directory if it is missing, and keeps what an earlier process has left there. This
-    /// blocks.
+    /// Creates the directory if it is missing, and keeps what an earlier process has left there.
+    /// This blocks.
     ///
     /// # Errors
     /// Also if another process uses the directory.

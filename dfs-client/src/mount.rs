@@ -1,6 +1,7 @@
 //! What all files of one mount share: session, chains, keys, budgets, and the table of open files.
 
 pub(crate) mod allowances;
+pub(crate) mod cached;
 pub(crate) mod read_ahead;
 pub(crate) mod reason;
 pub(crate) mod state;
@@ -106,7 +107,7 @@ pub(crate) struct Mount {
     pub(crate) programs: Mutex<Programs>,
     pub(crate) pages: OnceLock<Arc<dyn PageCache>>,
     pub(crate) kernel_pages: KernelPages,
-    pub(crate) cache: OnceLock<crate::data::cached::Cached>,
+    pub(crate) cache: OnceLock<cached::Cached>,
     /// How often this mount has lost its leases or its holds.
     pub(crate) lapses: AtomicU64,
     pub(crate) numbers: AtomicU64,

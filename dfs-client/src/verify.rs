@@ -88,7 +88,8 @@ struct Found {
 }
 
 impl AdminClient {
-    /// Reads and opens every block of a regular file and of its bases on every replica that is in sync.
+    /// Reads and opens every block of a regular file and of its bases on every replica that is in
+    /// sync.
     ///
     /// # Errors
     /// `InvalidArgument` if it is not a regular file, and problems with the routing table or the

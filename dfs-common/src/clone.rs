@@ -4,7 +4,8 @@
 //! from its base the blocks that it has never written. If the base is a clone itself, the next
 //! *layer* follows.
 //!
-//! Invariant: the ranges of a file's first layer lie within its length, and no cut has touched them.
+//! Invariant: the ranges of a file's first layer lie within its length, and no cut has touched
+//! them.
 
 use std::fmt;
 use std::ops::Range;

@@ -13,6 +13,36 @@ const MOUNTS: &[Role] = &[Role::Client];
 const SERVERS: &[Role] = &[Role::Meta, Role::Storage];
 const ALL: &[Role] = &[Role::Meta, Role::Storage, Role::Client, Role::Keys];
 
+/// What a process is. A gateway has the role of a mount, and answers other requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Process {
+    Of(Role),
+    Gateway,
+}
+
+impl From<Role> for Process {
+    fn from(role: Role) -> Self {
+        Self::Of(role)
+    }
+}
+
+impl Process {
+    pub(crate) const fn role(self) -> Role {
+        match self {
+            Self::Of(role) => role,
+            Self::Gateway => Role::Client,
+        }
+    }
+
+    pub(crate) fn does(self, work: &Work) -> bool {
+        let is_of_gateways = std::ptr::eq(work, &raw const GATEWAY.work);
+        match self {
+            Self::Of(role) => work.by.contains(&role) && !is_of_gateways,
+            Self::Gateway => is_of_gateways,
+        }
+    }
+}
+
 /// Part of a metric's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unit {

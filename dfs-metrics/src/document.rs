@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use dfs_common::Role;
 
-use crate::catalogue::{Count, Kind, Reading, Single, Unit, families, works};
+use crate::catalogue::{Count, Kind, Process, Reading, Single, Unit, families, works};
 use crate::encode::{Format, Metrics, encode, registry};
 use crate::failure::Failure;
 use crate::operations::BOUNDS_US;
@@ -93,7 +93,11 @@ pub(crate) fn document() -> String {
              | operation | meaning |\n|---|---|",
             duration.trim_end_matches("_duration_seconds"),
             work.help,
-            exporters(work.by),
+            if Process::Gateway.does(work) {
+                "gateway".to_owned()
+            } else {
+                exporters(work.by)
+            },
             failures.join(", "),
         );
         for (operation, help) in work.operations {
@@ -139,27 +143,29 @@ fn the_document_is_what_the_code_says() {
 }
 
 /// The page of a process that sets every reading it can.
-pub(crate) fn page(role: Role, format: Format) -> String {
+pub(crate) fn page(process: impl Into<Process>, format: Format) -> String {
+    let process = process.into();
     let read = move |readings: &mut Readings| {
         for &reading in Reading::EVERY {
-            if reading.single().by.contains(&role) {
+            if reading.single().by.contains(&process.role()) {
                 readings.set(reading, 1.5);
             }
         }
     };
-    encode(&registry(Metrics { role, read }), format).unwrap()
+    encode(&registry(Metrics { process, read }), format).unwrap()
 }
 
 #[test]
 fn every_process_exports_fewer_than_250_samples_with_known_names() {
     let known = document();
-    for role in [Role::Meta, Role::Storage, Role::Client, Role::Keys] {
+    let roles = [Role::Meta, Role::Storage, Role::Client, Role::Keys].map(Process::Of);
+    for process in roles.into_iter().chain([Process::Gateway]) {
         for format in [Format::Classic, Format::OpenMetrics] {
-            let page = page(role, format);
+            let page = page(process, format);
             let samples: Vec<_> = page.lines().filter(|line| !line.starts_with('#')).collect();
-            assert!(samples.len() < SAMPLES_MAX, "{role} exports {}", samples.len());
+            assert!(samples.len() < SAMPLES_MAX, "{process:?} exports {}", samples.len());
             let series: BTreeSet<_> = samples.iter().map(|line| line.rsplit_once(' ').unwrap().0).collect();
-            assert_eq!(series.len(), samples.len(), "{role} exports a series twice");
+            assert_eq!(series.len(), samples.len(), "{process:?} exports a series twice");
             for name in series.iter().map(|series| series.split('{').next().unwrap()) {
                 let family = ["_bucket", "_sum", "_count"]
                     .iter()

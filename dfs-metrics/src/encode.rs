@@ -2,13 +2,12 @@
 
 use std::fmt;
 
-use dfs_common::Role;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, prometheus_text, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit as ClientUnit};
 
-use crate::catalogue::{Count, Kind, Reading, Single, Unit, families, works};
+use crate::catalogue::{Count, Kind, Process, Reading, Single, Unit, families, works};
 use crate::operations::{BOUNDS_US, Work};
 use crate::process;
 use crate::readings::Readings;
@@ -24,7 +23,7 @@ pub(crate) enum Format {
 
 /// The metrics of this process.
 pub(crate) struct Metrics<R> {
-    pub(crate) role: Role,
+    pub(crate) process: Process,
     /// Reads what the process knows.
     pub(crate) read: R,
 }
@@ -32,19 +31,19 @@ pub(crate) struct Metrics<R> {
 impl<R> fmt::Debug for Metrics<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Metrics")
-            .field("role", &self.role)
+            .field("process", &self.process)
             .finish_non_exhaustive()
     }
 }
 
 impl<R: Fn(&mut Readings) + Send + Sync + 'static> Collector for Metrics<R> {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for work in works().into_iter().filter(|work| work.by.contains(&self.role)) {
+        for work in works().into_iter().filter(|work| self.process.does(work)) {
             encode_work(work, &mut encoder)?;
         }
         for &count in Count::EVERY {
             let single = count.single();
-            if single.by.contains(&self.role) {
+            if single.by.contains(&self.process.role()) {
                 describe(&mut encoder, &single)?.encode_counter::<NoLabelSet, _, f64>(&count.value(), None)?;
             }
         }

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use dfs_common::Role;
 use http_body_util::Full;
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
@@ -25,7 +24,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::catalogue::Reading;
+use crate::catalogue::{Process, Reading};
 use crate::encode::{Format, Metrics, encode, registry};
 use crate::readings::Readings;
 
@@ -51,7 +50,7 @@ const PAGE_AGE: Duration = Duration::from_millis(100);
 /// # Errors
 /// If no thread can be started.
 pub fn export(
-    role: Role,
+    process: impl Into<Process>,
     listen: SocketAddr,
     read: impl Fn(&mut Readings) + Send + Sync + 'static,
 ) -> std::io::Result<()> {
@@ -60,7 +59,10 @@ pub fn export(
         readings.set(Reading::StartTime, since.as_secs_f64());
         read(readings);
     };
-    let pages = Arc::new(Pages::new(registry(Metrics { role, read })));
+    let pages = Arc::new(Pages::new(registry(Metrics {
+        process: process.into(),
+        read,
+    })));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     std::thread::Builder::new()
         .name("dfs-metrics".into())
@@ -190,6 +192,8 @@ fn answer<B>(request: &Request<B>, pages: &Pages) -> Response<Full<Bytes>> {
 mod tests {
     use std::io::{ErrorKind, Read, Write};
     use std::net::{Ipv4Addr, TcpListener as Taken, TcpStream as Client};
+
+    use dfs_common::Role;
 
     use super::*;
 

@@ -28,7 +28,7 @@ mod readings;
 
 pub use catalogue::{
     CHAIN, CONSENSUS, ChainRequest, ConsensusStep, Count, DISK, DiskOperation, GATEWAY, GatewayOperation, METADATA,
-    MOUNT, MetadataRequest, MountOperation, Reading,
+    MOUNT, MetadataRequest, MountOperation, Process, Reading,
 };
 pub use exporter::export;
 pub use failure::is_failure;

@@ -243,14 +243,11 @@ fn rust_files(at: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Crates with decision logic are in `core/`, all others at the top.
+/// Crates with decision logic are in `core/`, examples in `examples/`, all others at the top.
 fn manifest(name: &str) -> toml::Table {
-    let top = root().join(name);
-    let at = if top.is_dir() {
-        top
-    } else {
-        root().join("core").join(name.trim_start_matches("dfs-"))
-    };
+    let short = name.trim_start_matches("dfs-");
+    let places = [name.to_owned(), format!("core/{short}"), format!("examples/{short}")].map(|it| root().join(it));
+    let at = places.iter().find(|at| at.is_dir()).expect(name);
     let manifest = fs::read_to_string(at.join("Cargo.toml")).expect(name);
     manifest.parse().expect(name)
 }
@@ -324,7 +321,7 @@ fn leases_are_measured_by_the_clock_that_counts_suspension() {
 
 /// The modules of the client. Each uses only those before it.
 const CLIENT: &str = "clock config_file options programs network members leader routing keys meta chunks lock_table \
-    mount refusals locks data kernel client executing fs conflicts connect admin verify earlier";
+    disk_cache mount refusals locks data kernel client staged gateway executing fs conflicts connect admin verify earlier";
 
 #[test]
 fn modules_of_the_client_use_only_modules_below_them() {

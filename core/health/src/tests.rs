@@ -201,6 +201,10 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
             seconds: 90_000,
             is_complete: true,
         }),
+        HealthCode::GatewayDown => status.gateways.push(dfs_common::wire::gateway::GatewayStatus {
+            name: whose,
+            silent_ms: 600_000,
+        }),
         HealthCode::FeedBehind => {
             use dfs_common::wire::feed::{Feed, FeedStatus};
             let feed = Feed {

@@ -216,7 +216,8 @@ pub enum CommandKind {
     /// Drops some saved rows of removed snapshots.
     CollectSnapshots,
     KeepBase(Box<NewBase>),
-    /// Drops the claims of these files on their bases, unless they show them, and bases without claims.
+    /// Drops the claims of these files on their bases, unless they show them, and bases without
+    /// claims.
     ReleaseBases(Vec<(BaseId, InodeId)>),
     /// Like `IssueToken`, for a token that only gateways accept.
     IssueGatewayToken {

@@ -24,7 +24,8 @@ pub(crate) enum DevVerb {
         /// Key servers of a new cluster; with 0, clients share one key [default: 3]
         #[arg(long, value_parser = clap::value_parser!(u32).range(0..=9), value_name = "COUNT")]
         keys: Option<u32>,
-        /// Also start an S3 gateway, from now on. In a new cluster, every user may then create buckets
+        /// Also start an S3 gateway, from now on. In a new cluster, every user may then create
+        /// buckets
         #[arg(long)]
         gateway: bool,
     },

@@ -106,7 +106,8 @@ pub(crate) enum S3KeyVerb {
         /// How long it is valid, such as 90d [default: until it is revoked]
         #[arg(long = "for", value_name = "TIME", value_parser = seconds)]
         seconds: Option<u32>,
-        /// read, write and delete, separated by commas. The key never allows more than its user may do
+        /// read, write and delete, separated by commas. The key never allows more than its user may
+        /// do
         #[arg(long, value_name = "LIST", default_value = "read,write,delete")]
         permissions: Permissions,
         #[command(flatten)]

@@ -20,7 +20,8 @@ pub(crate) struct TxnRunArgs {
     /// A directory on a mount. The command starts there, unless you are in it already
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
-    /// Wait for other transactions on this directory before the first attempt, not only after a conflict
+    /// Wait for other transactions on this directory before the first attempt, not only after a
+    /// conflict
     #[arg(long)]
     pub(crate) lock: bool,
     /// How often to run the command again because something in the directory has changed meanwhile

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use dfs_client::fs::FileSystem;
 use dfs_common::wire::namespace::FileKind;
-use dfs_common::{ErrorCode, InodeId, Role};
+use dfs_common::{ErrorCode, InodeId};
 use dfs_gateway::{Edge, Gateway, GatewayOptions, Tls};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
@@ -75,7 +75,7 @@ pub(crate) fn serve(arguments: &GatewayArgs, tracing: &TraceArgs) -> Outcome {
             runtime::log_descriptors(descriptors);
             protection.log();
             tracing::info!(%address, root = arguments.root, tls = tls.is_some(), "serving S3");
-            metrics::export(Role::Client, arguments.metrics, edge.host().readings());
+            metrics::export(dfs_metrics::Process::Gateway, arguments.metrics, edge.host().readings());
             moves::begin(&loaded, loaded.credentials()?.name(), CancellationToken::new());
             crate::mount_work::begin(edge.host().clone(), name, &stop);
             if let Some((pair, tls)) = pair.zip(tls) {

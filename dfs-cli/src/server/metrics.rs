@@ -2,8 +2,7 @@
 
 use std::net::SocketAddr;
 
-use dfs_common::Role;
-use dfs_metrics::{Reading, Readings};
+use dfs_metrics::{Process, Reading, Readings};
 
 use crate::args::TraceArgs;
 
@@ -25,9 +24,13 @@ pub(crate) fn begin_tracing(arguments: &TraceArgs, role: &str, node: &str) {
 }
 
 /// Does nothing without an address. `read` adds the readings of this server or mount.
-pub(crate) fn export(role: Role, address: Option<SocketAddr>, read: impl Fn(&mut Readings) + Send + Sync + 'static) {
+pub(crate) fn export(
+    process: impl Into<Process>,
+    address: Option<SocketAddr>,
+    read: impl Fn(&mut Readings) + Send + Sync + 'static,
+) {
     let Some(address) = address else { return };
-    let exported = dfs_metrics::export(role, address, move |readings| {
+    let exported = dfs_metrics::export(process, address, move |readings| {
         let panics = dfs_tasks::recent().map_or(0, |panics| panics.count);
         readings.set(Reading::RecentPanics, f64::from(panics));
         read(readings);

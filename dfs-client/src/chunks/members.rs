@@ -99,8 +99,8 @@ pub(super) fn members(table: &RoutingTable, ask: &Ask<'_>) -> Result<(Epoch, Vec
     }
 }
 
-/// Puts members in the same machine first, then those in the same rack, then those in the same site.
-/// Unless it is told, a client stands where a server of its machine does.
+/// Puts members in the same machine first, then those in the same rack, then those in the same
+/// site. Unless it is told, a client stands where a server of its machine does.
 pub(super) fn prefer_near(table: &RoutingTable, own: &Location, order: &mut [Member]) {
     let is_told = own.rack.is_some() || own.site.is_some();
     let beside = || table.locations.values().find(|other| other.machine == own.machine);

@@ -179,8 +179,8 @@ impl Client {
     }
 
     /// Makes `target` show these bytes of `source` at the same offsets, without copying them. Later
-    /// changes of one file do not affect the other. The range must begin at a multiple of 4 KiB, and
-    /// not before the end of `target`.
+    /// changes of one file do not affect the other. The range must begin at a multiple of 4 KiB,
+    /// and not before the end of `target`.
     ///
     /// Returns how many bytes are shared, which is fewer at the end of `source`. `None`: the caller
     /// has to copy them. That is also the way on after an error.

@@ -65,8 +65,8 @@ impl Client {
         Ok(bytes)
     }
 
-    /// Calls `each` for the bytes of a file that are not in holes, in no order and perhaps twice. With `since`, for
-    /// those that were written or removed after that snapshot instead.
+    /// Calls `each` for the bytes of a file that are not in holes, in no order and perhaps twice.
+    /// With `since`, for those that were written or removed after that snapshot instead.
     pub async fn find_ranges(
         &self,
         file: &Attributes,

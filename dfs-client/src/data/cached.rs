@@ -1,47 +1,23 @@
 //! Reads through the cache on the local disk.
 //!
 //! Invariant: a cached piece is used only if its chunk still has that version. One small read asks
-//! for the version. The answer stays true while a lease keeps other mounts from writing and this one
-//! changes nothing. The file's attributes would not do: a writer can die before it reports.
-
-use std::num::NonZeroUsize;
-use std::sync::Arc;
+//! for the version. The answer stays true while a lease keeps other mounts from writing and this
+//! one changes nothing. The file's attributes would not do: a writer can die before it reports.
 
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
 use dfs_common::wire::storage::BlockRun;
-use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, ClusterId, Result};
+use dfs_common::{BlockIndex, ChainId, ChunkId, Result};
 use dfs_metrics::Count;
-use lru::LruCache;
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::reader::open;
 use crate::chunks::Found;
 use crate::disk_cache::{DiskCache, Piece};
 use crate::mount::Mount;
+use crate::mount::cached::{Cached, Calm};
 use crate::mount::state::FileState;
 
 const PIECE_BLOCKS: u32 = (MAX_IO_SIZE_BYTES / BLOCK_SIZE_BYTES) as u32;
-const VERSIONS_KEPT: NonZeroUsize = NonZeroUsize::new(65_536).unwrap();
-
-/// Counts the recalls of this mount's leases, and its own changes of data.
-type Calm = (u64, u64);
-
-pub(crate) struct Cached {
-    pub(crate) disk: Arc<DiskCache>,
-    cluster: ClusterId,
-    versions: Mutex<LruCache<ChunkId, (Calm, ChunkVersion)>>,
-}
-
-impl Cached {
-    pub(crate) fn new(disk: Arc<DiskCache>, cluster: ClusterId) -> Self {
-        Self {
-            disk,
-            cluster,
-            versions: Mutex::new(LruCache::new(VERSIONS_KEPT)),
-        }
-    }
-}
 
 impl Mount {
     /// `None`: the file may change unnoticed.

@@ -162,8 +162,8 @@ impl Mount {
         let length = attributes.length_bytes;
         let cut = file.inner.lock().cut_begun(&attributes);
         let punched = async {
-            // A chunk without blocks must learn the epoch too, or a late write could bring back what it
-            // has merged from the base.
+            // A chunk without blocks must learn the epoch too, or a late write could bring back
+            // what it has merged from the base.
             let nothing = Mutation::truncate(file.layout.blocks_per_chunk());
             for (chunk, _) in before.into_iter().filter(|_| is_clone) {
                 self.cut_mutation(file, (chunk, cut), &nothing, Bytes::new(), deadline)

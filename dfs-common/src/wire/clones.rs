@@ -1,4 +1,5 @@
-//! Messages that make a clone. The first keeps the source's data, and the second shows it in the target.
+//! Messages that make a clone. The first keeps the source's data, and the second shows it in the
+//! target.
 
 use std::ops::Range;
 

@@ -126,7 +126,8 @@ impl Handlers {
         });
     }
 
-    /// Shares the range if it can. After EOPNOTSUPP the kernel copies it; after ENOSYS it would never ask again.
+    /// Shares the range if it can. After EOPNOTSUPP the kernel copies it; after ENOSYS it would
+    /// never ask again.
     pub(crate) fn copy_file_range(
         &self,
         request: &Request,

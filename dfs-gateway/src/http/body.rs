@@ -13,8 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
-/// How long a client may keep the gateway waiting. Each KiB earns a second back, so a body that only
-/// trickles ends too.
+/// How long a client may keep the gateway waiting. Each KiB earns a second back, so a body that
+/// only trickles ends too.
 const PATIENCE: Duration = Duration::from_secs(20);
 const EARNED_PER_BYTE: Duration = Duration::from_millis(1);
 /// `s3s` keeps a whole chunk in memory until it has checked the signature.

@@ -13,7 +13,9 @@ use hyper::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_SECURITY_POLICY,
     CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN, X_CONTENT_TYPE_OPTIONS,
 };
+use hyper::http::request::Parts;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use percent_encoding::percent_decode_str;
 use s3s::service::S3Service;
 use s3s::{Body, S3Error, S3Result, s3_error};
 use tokio::sync::Semaphore;
@@ -51,6 +53,38 @@ fn refusal(error: S3Error) -> Response<Body> {
     error
         .to_http_response()
         .unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, ""))
+}
+
+/// Whether clients reach the gateway over HTTPS.
+const fn is_private(options: &GatewayOptions) -> bool {
+    options.tls.is_some() || options.is_behind_tls
+}
+
+fn guard_customer_keys(head: &mut Parts, options: &GatewayOptions) -> S3Result<()> {
+    let is_key = |name: &str| [s3::OWN, s3::OF_SOURCE].iter().any(|start| name.starts_with(start));
+    // It would be ignored there, and the object stored without it.
+    let mut parameters = head.uri.query().unwrap_or_default().split('&');
+    if parameters.any(|it| is_key(&percent_decode_str(it).decode_utf8_lossy().to_ascii_lowercase())) {
+        return Err(s3_error!(InvalidRequest, "A customer's key belongs into headers"));
+    }
+    for (_, value) in head.headers.iter_mut().filter(|(name, _)| is_key(name.as_str())) {
+        if !is_private(options) {
+            return Err(s3_error!(
+                InvalidRequest,
+                "A customer's key is accepted only over HTTPS"
+            ));
+        }
+        // `s3s` can log headers.
+        value.set_sensitive(true);
+    }
+    Ok(())
+}
+
+/// Changes what `s3s` has written into a short body.
+fn amend(response: &mut Response<Body>, from: &str, to: &str) {
+    if let Some(bytes) = response.body().bytes().filter(|it| !it.is_empty()) {
+        *response.body_mut() = String::from_utf8_lossy(&bytes).replace(from, to).into();
+    }
 }
 
 /// What metrics and traces count as a failure.
@@ -94,7 +128,8 @@ impl Front {
             _ => {}
         }
         let operation = self.operation(&request);
-        // hyper sends no `100 Continue` for an empty body, and botocore then misreads the next answer.
+        // hyper sends no `100 Continue` for an empty body, and botocore then misreads the next
+        // answer.
         let is_last =
             request.headers().contains_key(hyper::header::EXPECT) && hyper::body::Body::is_end_stream(request.body());
         let span = Span::request(
@@ -112,6 +147,17 @@ impl Front {
                 .headers_mut()
                 .entry(CONTENT_TYPE)
                 .or_insert(HeaderValue::from_static("application/xml"));
+            if let Some(trace) = span.trace() {
+                amend(
+                    &mut response,
+                    "</Error>",
+                    &format!("<RequestId>{}</RequestId></Error>", trace.id),
+                );
+            }
+        }
+        if response.extensions().get::<s3::BareETag>().is_some() {
+            amend(&mut response, "<ETag>\"", "<ETag>");
+            amend(&mut response, "\"</ETag>", "</ETag>");
         }
         let headers = response.headers_mut();
         headers.extend(is_last.then(|| (hyper::header::CONNECTION, HeaderValue::from_static("close"))));
@@ -193,9 +239,11 @@ impl Front {
     async fn call(&self, request: Request<Incoming>) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
         let body = Body::http_body(Bounded::new(body, &head.headers));
+
+        guard_customer_keys(&mut head, &self.options)?;
         let scheme = header(&head.headers, AUTHORIZATION).and_then(|it| it.split_once(' '));
         if let Some((_, token)) = scheme.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")) {
-            if self.options.tls.is_none() && !self.options.is_behind_tls {
+            if !is_private(&self.options) {
                 return Err(s3_error!(
                     AccessDenied,
                     "A bearer token is accepted only over HTTPS; revoke this one"

@@ -15,6 +15,17 @@ use s3s::{S3Result, s3_error};
 use super::error::{OrS3, slow_down};
 use crate::edge::{Edge, Known, Room, Visitor};
 
+const CANNED_ACLS: [&str; 8] = [
+    "private",
+    "bucket-owner-full-control",
+    "bucket-owner-read",
+    "public-read",
+    "public-read-write",
+    "authenticated-read",
+    "aws-exec-read",
+    "log-delivery-write",
+];
+
 /// The token of a request without a signature.
 #[derive(Clone)]
 pub(crate) struct Bearer(pub(crate) String);
@@ -50,16 +61,21 @@ impl S3Auth for Door {
 
 /// Headers that ask for something which would be dangerous to ignore.
 fn check_features(headers: &HeaderMap) -> S3Result<()> {
+    if headers
+        .get("x-amz-acl")
+        .is_some_and(|it| !CANNED_ACLS.iter().any(|known| it == known))
+    {
+        return Err(s3_error!(InvalidArgument, "There is no such canned ACL"));
+    }
     for (name, value) in headers {
         let is_met = match name.as_str().strip_prefix("x-amz-") {
             Some("acl") => value == "private" || value == "bucket-owner-full-control",
-            Some("server-side-encryption") => value == "AES256",
+
             Some("bucket-object-lock-enabled") => value.as_bytes().eq_ignore_ascii_case(b"false"),
             Some(name) => ![
                 "grant-",
                 "object-lock-",
-                "server-side-encryption-",
-                "copy-source-server-side-",
+                "server-side-encryption-context",
                 "write-offset-",
                 "website-",
             ]

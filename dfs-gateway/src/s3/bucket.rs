@@ -1,5 +1,5 @@
-//! One caller's view of a bucket: finds objects, and publishes them with one commit each. No symlink
-//! is ever followed.
+//! One caller's view of a bucket: finds objects, and publishes them with one commit each. No
+//! symlink is ever followed.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use s3s::dto::{ETag, ETagCondition, Owner};
 use s3s::{S3Request, S3Result, s3_error};
 
 use super::access::Admitted;
+use super::encryption::Defaults;
 use super::error::{OrS3, is_gone, keeps_changing, of_cluster};
 use super::key::Key;
 use super::names::Directories;
@@ -37,6 +38,7 @@ pub(crate) struct Settings {
 pub(super) struct Store {
     pub(super) settings: Settings,
     pub(super) records: Records,
+    pub(super) defaults: Defaults,
     pub(super) directories: Directories,
 }
 
@@ -320,7 +322,8 @@ impl Bucket {
         Ok(guards)
     }
 
-    /// Creates the directories above the key, and gives it its content and its record at one instant.
+    /// Creates the directories above the key, and gives it its content and its record at one
+    /// instant.
     pub(super) async fn publish(&self, key: &Key, what: Publication<'_>) -> S3Result<()> {
         let directories = if key.is_directory { &key.names[..] } else { key.above() };
         let mkdir = || Action::MkdirIfMissing {

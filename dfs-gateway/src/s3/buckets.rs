@@ -3,9 +3,7 @@
 use dfs_common::ErrorCode;
 use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::transaction::Action;
-use s3s::dto::{
-    self, CreateBucketInput, GetBucketAclOutput, Grant, Grantee, ListBucketsInput, ListBucketsOutput, Permission, Type,
-};
+use s3s::dto::{self, CreateBucketInput, ListBucketsInput, ListBucketsOutput};
 use s3s::{S3Result, s3_error};
 
 use super::bucket::{Bucket, step};
@@ -24,6 +22,9 @@ pub(super) async fn create(root: &Bucket, input: &CreateBucketInput) -> S3Result
         .and_then(|it| it.location_constraint.as_ref());
     if wanted.is_some_and(|it| !it.as_str().is_empty() && it.as_str() != region) {
         return Err(s3_error!(InvalidLocationConstraint, "The only region is {region}"));
+    }
+    if input.bucket.contains("-.") || input.bucket.contains(".-") {
+        return Err(s3_error!(InvalidBucketName, "No hyphen may be next to a dot"));
     }
     let path = [name(&input.bucket)?];
     match root
@@ -135,24 +136,4 @@ pub(super) async fn readable(bucket: &Bucket) -> S3Result<Attributes> {
         bucket.client().read_names(bucket.inode, 0, 1).await.or_s3()?;
     }
     Ok(found)
-}
-
-/// Access is not governed by S3's lists, so these only name the owner.
-pub(super) fn access_list(bucket: &Bucket, uid: u32) -> GetBucketAclOutput {
-    let owner = bucket.owner(uid);
-    let grantee = Grantee {
-        display_name: owner.display_name.clone(),
-        email_address: None,
-        id: owner.id.clone(),
-        type_: Type::from_static("CanonicalUser"),
-        uri: None,
-    };
-    let grant = Grant {
-        grantee: Some(grantee),
-        permission: Some(Permission::from_static("FULL_CONTROL")),
-    };
-    GetBucketAclOutput {
-        grants: Some(vec![grant]),
-        owner: Some(owner),
-    }
 }

@@ -117,7 +117,7 @@ impl Algorithm {
 pub(super) struct Checksum(pub(super) Algorithm, pub(super) String);
 
 impl Checksum {
-    fn bytes(&self) -> Vec<u8> {
+    pub(super) fn bytes(&self) -> Vec<u8> {
         STANDARD.decode(&self.1).unwrap_or_default()
     }
 
@@ -130,7 +130,11 @@ impl Checksum {
     }
 
     pub(super) fn headers(&self) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
-        let both = [(self.0.header(), self.1.as_str()), ("x-amz-checksum-type", self.kind())];
+        self.headers_as(self.kind())
+    }
+
+    pub(super) fn headers_as(&self, kind: &'static str) -> impl Iterator<Item = (HeaderName, HeaderValue)> {
+        let both = [(self.0.header(), self.1.as_str()), ("x-amz-checksum-type", kind)];
         both.into_iter()
             .filter_map(|(name, value)| Some((HeaderName::from_static(name), HeaderValue::from_str(value).ok()?)))
     }

@@ -96,3 +96,7 @@ impl<T> OrS3<T> for Result<T, Error> {
         }
     }
 }
+
+pub(super) fn not_set(code: &'static str) -> S3Error {
+    custom(code, StatusCode::NOT_FOUND, "The bucket has none")
+}

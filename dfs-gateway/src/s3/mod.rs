@@ -1,9 +1,12 @@
 //! The operations of S3. `s3s` answers all others with `NotImplemented`.
 
 mod access;
+mod acl;
 mod bucket;
 mod buckets;
 mod checksum;
+mod customer;
+mod encryption;
 mod error;
 mod key;
 mod listing;
@@ -21,7 +24,6 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use hyper::StatusCode;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::host::SingleDomain;
 use s3s::service::{S3Service, S3ServiceBuilder};
@@ -31,8 +33,9 @@ pub(crate) use self::access::Bearer;
 use self::access::Door;
 pub(crate) use self::bucket::Settings;
 use self::bucket::{Bucket, Store};
+pub(crate) use self::customer::{OF_SOURCE, OWN};
 pub(crate) use self::settings::cors_rules;
-use self::settings::{CORS, TAGS};
+use self::settings::{CORS, PUBLIC_ACCESS_BLOCK, TAGS};
 pub(crate) use self::transfer::TOO_SLOW;
 use crate::edge::Edge;
 
@@ -41,12 +44,17 @@ const XML_MAX_BYTES: usize = 4 << 20;
 
 type Answer<T> = S3Result<S3Response<T>>;
 
+/// Marks the one answer in which S3 has an ETag without quotes. `s3s` always writes them.
+#[derive(Clone)]
+pub(crate) struct BareETag;
+
 struct Operations(Arc<Store>);
 
 pub(crate) fn service(edge: &Arc<Edge>, settings: Settings, domain: Option<&str>) -> io::Result<S3Service> {
     let store = Store {
         settings,
         records: record::Records::new(),
+        defaults: encryption::Defaults::new(),
         directories: names::Directories::new(),
     };
     let (mut builder, mut config) = (S3ServiceBuilder::new(Operations(Arc::new(store))), S3Config::default());
@@ -125,7 +133,7 @@ impl S3 for Operations {
 
     async fn get_bucket_acl(&self, request: S3Request<dto::GetBucketAclInput>) -> Answer<dto::GetBucketAclOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        Ok(S3Response::new(buckets::access_list(
+        Ok(S3Response::new(acl::of_owner(
             &bucket,
             buckets::readable(&bucket).await?.uid,
         )))
@@ -134,7 +142,7 @@ impl S3 for Operations {
     async fn get_object_acl(&self, request: S3Request<dto::GetObjectAclInput>) -> Answer<dto::GetObjectAclOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         let dto::GetBucketAclOutput { grants, owner } =
-            buckets::access_list(&bucket, bucket.object(&request.input.key).await?.1.attributes.uid);
+            acl::of_owner(&bucket, bucket.object(&request.input.key).await?.1.attributes.uid);
         Ok(S3Response::new(dto::GetObjectAclOutput {
             grants,
             owner,
@@ -148,11 +156,7 @@ impl S3 for Operations {
     ) -> Answer<dto::GetBucketPolicyOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         buckets::readable(&bucket).await?;
-        Err(error::custom(
-            "NoSuchBucketPolicy",
-            StatusCode::NOT_FOUND,
-            "The bucket has none",
-        ))
+        Err(error::not_set("NoSuchBucketPolicy"))
     }
 
     async fn get_bucket_lifecycle_configuration(
@@ -161,11 +165,7 @@ impl S3 for Operations {
     ) -> Answer<dto::GetBucketLifecycleConfigurationOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         buckets::readable(&bucket).await?;
-        Err(error::custom(
-            "NoSuchLifecycleConfiguration",
-            StatusCode::NOT_FOUND,
-            "The bucket has none",
-        ))
+        Err(error::not_set("NoSuchLifecycleConfiguration"))
     }
 
     async fn get_object_lock_configuration(
@@ -174,11 +174,121 @@ impl S3 for Operations {
     ) -> Answer<dto::GetObjectLockConfigurationOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
         buckets::readable(&bucket).await?;
-        Err(error::custom(
-            "ObjectLockConfigurationNotFoundError",
-            StatusCode::NOT_FOUND,
-            "The bucket has none",
-        ))
+        Err(error::not_set("ObjectLockConfigurationNotFoundError"))
+    }
+
+    async fn put_bucket_acl(&self, request: S3Request<dto::PutBucketAclInput>) -> Answer<dto::PutBucketAclOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let found = buckets::readable(&bucket).await?;
+        let canned = request.input.acl.as_ref().map(dto::BucketCannedACL::as_str);
+        acl::set(
+            &bucket,
+            (&[], &found),
+            canned,
+            request.input.access_control_policy.as_ref(),
+        )
+        .await?;
+        Ok(S3Response::new(dto::PutBucketAclOutput::default()))
+    }
+
+    async fn put_object_acl(&self, request: S3Request<dto::PutObjectAclInput>) -> Answer<dto::PutObjectAclOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let (key, object) = bucket.object(&request.input.key).await?;
+        reads::check_version(request.input.version_id.as_deref())?;
+        let canned = request.input.acl.as_ref().map(dto::ObjectCannedACL::as_str);
+        acl::set(
+            &bucket,
+            (&key.names, &object.attributes),
+            canned,
+            request.input.access_control_policy.as_ref(),
+        )
+        .await?;
+        Ok(S3Response::new(dto::PutObjectAclOutput::default()))
+    }
+
+    async fn get_bucket_ownership_controls(
+        &self,
+        request: S3Request<dto::GetBucketOwnershipControlsInput>,
+    ) -> Answer<dto::GetBucketOwnershipControlsOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        buckets::readable(&bucket).await?;
+        Err(error::not_set("OwnershipControlsNotFoundError"))
+    }
+
+    async fn get_bucket_policy_status(
+        &self,
+        request: S3Request<dto::GetBucketPolicyStatusInput>,
+    ) -> Answer<dto::GetBucketPolicyStatusOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        buckets::readable(&bucket).await?;
+        Ok(S3Response::new(dto::GetBucketPolicyStatusOutput {
+            policy_status: Some(dto::PolicyStatus { is_public: Some(false) }),
+        }))
+    }
+
+    /// Nothing is ever public, so each of these settings holds.
+    async fn put_public_access_block(
+        &self,
+        request: S3Request<dto::PutPublicAccessBlockInput>,
+    ) -> Answer<dto::PutPublicAccessBlockOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        settings::set(
+            &bucket,
+            PUBLIC_ACCESS_BLOCK,
+            Some(request.input.public_access_block_configuration),
+        )
+        .await?;
+        Ok(S3Response::new(dto::PutPublicAccessBlockOutput::default()))
+    }
+
+    async fn get_public_access_block(
+        &self,
+        request: S3Request<dto::GetPublicAccessBlockInput>,
+    ) -> Answer<dto::GetPublicAccessBlockOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        let stored = settings::setting(bucket.client(), bucket.inode, PUBLIC_ACCESS_BLOCK).await?;
+        Ok(S3Response::new(dto::GetPublicAccessBlockOutput {
+            public_access_block_configuration: Some(
+                stored.ok_or_else(|| error::not_set("NoSuchPublicAccessBlockConfiguration"))?,
+            ),
+        }))
+    }
+
+    async fn delete_public_access_block(
+        &self,
+        request: S3Request<dto::DeletePublicAccessBlockInput>,
+    ) -> Answer<dto::DeletePublicAccessBlockOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        settings::set(&bucket, PUBLIC_ACCESS_BLOCK, None::<()>).await?;
+        Ok(S3Response::new(dto::DeletePublicAccessBlockOutput::default()))
+    }
+
+    async fn put_bucket_encryption(
+        &self,
+        request: S3Request<dto::PutBucketEncryptionInput>,
+    ) -> Answer<dto::PutBucketEncryptionOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        encryption::set_default(&bucket, Some(&request.input.server_side_encryption_configuration)).await?;
+        Ok(S3Response::new(dto::PutBucketEncryptionOutput::default()))
+    }
+
+    async fn get_bucket_encryption(
+        &self,
+        request: S3Request<dto::GetBucketEncryptionInput>,
+    ) -> Answer<dto::GetBucketEncryptionOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        Ok(S3Response::new(dto::GetBucketEncryptionOutput {
+            server_side_encryption_configuration: Some(encryption::default(&bucket).await?),
+        }))
+    }
+
+    async fn delete_bucket_encryption(
+        &self,
+        request: S3Request<dto::DeleteBucketEncryptionInput>,
+    ) -> Answer<dto::DeleteBucketEncryptionOutput> {
+        let bucket = self.bucket(&request, &request.input.bucket).await?;
+        encryption::set_default(&bucket, None).await?;
+        Ok(S3Response::new(dto::DeleteBucketEncryptionOutput::default()))
     }
 
     async fn put_bucket_cors(&self, request: S3Request<dto::PutBucketCorsInput>) -> Answer<dto::PutBucketCorsOutput> {
@@ -264,12 +374,12 @@ impl S3 for Operations {
 
     async fn get_object(&self, request: S3Request<dto::GetObjectInput>) -> Answer<dto::GetObjectOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        reads::get(&bucket, &request.input).await
+        reads::get(&bucket, &request).await
     }
 
     async fn head_object(&self, request: S3Request<dto::HeadObjectInput>) -> Answer<dto::HeadObjectOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        reads::head(&bucket, &request.input).await
+        reads::head(&bucket, &request).await
     }
 
     async fn get_object_attributes(
@@ -277,7 +387,9 @@ impl S3 for Operations {
         request: S3Request<dto::GetObjectAttributesInput>,
     ) -> Answer<dto::GetObjectAttributesOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        reads::attributes(&bucket, &request.input).await.map(S3Response::new)
+        let mut response = S3Response::new(reads::attributes(&bucket, &request).await?);
+        response.extensions.insert(BareETag);
+        Ok(response)
     }
 
     async fn put_object(&self, request: S3Request<dto::PutObjectInput>) -> Answer<dto::PutObjectOutput> {
@@ -287,7 +399,7 @@ impl S3 for Operations {
 
     async fn copy_object(&self, request: S3Request<dto::CopyObjectInput>) -> Answer<dto::CopyObjectOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        writes::copy(&bucket, &request).await.map(S3Response::new)
+        writes::copy(&bucket, &request).await
     }
 
     async fn delete_object(&self, request: S3Request<dto::DeleteObjectInput>) -> Answer<dto::DeleteObjectOutput> {
@@ -351,12 +463,12 @@ impl S3 for Operations {
         request: S3Request<dto::CreateMultipartUploadInput>,
     ) -> Answer<dto::CreateMultipartUploadOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        uploads::create(&bucket, &request).await.map(S3Response::new)
+        uploads::create(&bucket, &request).await
     }
 
     async fn upload_part(&self, request: S3Request<dto::UploadPartInput>) -> Answer<dto::UploadPartOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        uploads::put_part(&bucket, request).await.map(S3Response::new)
+        uploads::put_part(&bucket, request).await
     }
 
     async fn upload_part_copy(
@@ -364,7 +476,7 @@ impl S3 for Operations {
         request: S3Request<dto::UploadPartCopyInput>,
     ) -> Answer<dto::UploadPartCopyOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        uploads::copy_part(&bucket, &request.input).await.map(S3Response::new)
+        uploads::copy_part(&bucket, &request).await
     }
 
     async fn list_parts(&self, request: S3Request<dto::ListPartsInput>) -> Answer<dto::ListPartsOutput> {
@@ -377,7 +489,7 @@ impl S3 for Operations {
         request: S3Request<dto::CompleteMultipartUploadInput>,
     ) -> Answer<dto::CompleteMultipartUploadOutput> {
         let bucket = self.bucket(&request, &request.input.bucket).await?;
-        uploads::complete(bucket, request).await.map(S3Response::new)
+        uploads::complete(bucket, request).await
     }
 
     async fn abort_multipart_upload(

@@ -1,5 +1,5 @@
-//! The names of directories in the order of S3. The group stores them by hash, so a directory is read
-//! whole, sorted, and kept for as long as its version stays.
+//! The names of directories in the order of S3. The group stores them by hash, so a directory is
+//! read whole, sorted, and kept for as long as its version stays.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;

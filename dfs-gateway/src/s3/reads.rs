@@ -6,13 +6,16 @@ use hyper::header::{CONTENT_TYPE, ETAG, HeaderName, HeaderValue, LAST_MODIFIED};
 use hyper::{HeaderMap, StatusCode};
 use s3s::dto::{
     self, ETagCondition, GetObjectAttributesInput, GetObjectAttributesOutput, GetObjectAttributesParts, GetObjectInput,
-    GetObjectOutput, HeadObjectInput, HeadObjectOutput, Timestamp, TimestampFormat,
+    GetObjectOutput, HeadObjectInput, HeadObjectOutput, ObjectPart, Timestamp, TimestampFormat,
 };
-use s3s::{S3Error, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::bucket::{Bucket, Object};
-use super::checksum::with_checksum;
+use super::checksum::{Checksum, with_checksum};
+use super::customer::OWN;
+use super::encryption::Keyed;
 use super::error::OrS3;
+use super::listing::PAGE_MAX;
 use super::record::time;
 
 #[allow(clippy::struct_field_names, reason = "those of the headers")]
@@ -91,6 +94,55 @@ fn range_of_part(object: &Object, number: i32) -> Option<Range<u64>> {
     None
 }
 
+fn checksum_of_part(object: &Object, number: i32) -> Option<Checksum> {
+    let digests = object.record.digests_of(&object.attributes)?;
+    let value = digests
+        .part_checksums
+        .get(usize::try_from(number).ok()?.checked_sub(1)?)?;
+    Some(Checksum(digests.checksum.as_ref()?.0, value.clone()))
+}
+
+/// A part has a value of its own, and the type of the whole.
+fn checksum_headers(object: &Object, part: Option<i32>) -> HeaderMap {
+    let whole = object
+        .record
+        .digests_of(&object.attributes)
+        .and_then(|it| it.checksum.as_ref());
+    let Some(whole) = whole else { return HeaderMap::new() };
+    match part.filter(|_| parts_count(object).is_some()) {
+        Some(number) => checksum_of_part(object, number)
+            .iter()
+            .flat_map(|it| it.headers_as(whole.kind()))
+            .collect(),
+        None if part.is_some() && object.etag().value().contains('-') => HeaderMap::new(),
+        None => whole.headers().collect(),
+    }
+}
+
+fn page_of_parts(object: &Object, input: &GetObjectAttributesInput) -> Option<GetObjectAttributesParts> {
+    let (count, after) = (parts_count(object)?, input.part_number_marker.unwrap_or(0).max(0));
+    let limit = input.max_parts.unwrap_or(PAGE_MAX).clamp(0, PAGE_MAX);
+    let last = after.saturating_add(limit).min(count);
+    let part = |before: i32| {
+        let (range, checksum) = (range_of_part(object, before + 1)?, checksum_of_part(object, before + 1));
+        Some(with_checksum!(
+            checksum.as_ref(),
+            ObjectPart {
+                part_number: Some(before + 1),
+                size: Some((range.end - range.start).cast_signed())
+            }
+        ))
+    };
+    Some(GetObjectAttributesParts {
+        is_truncated: Some(last < count),
+        max_parts: Some(limit),
+        next_part_number_marker: Some(last),
+        part_number_marker: Some(after),
+        parts: Some((after..last).filter_map(part).collect()),
+        total_parts_count: Some(count),
+    })
+}
+
 /// `None`: the whole object.
 fn range(object: &Object, range: Option<dto::Range>, part: Option<i32>) -> S3Result<Option<Range<u64>>> {
     let range = match (range, part) {
@@ -106,7 +158,7 @@ fn range(object: &Object, range: Option<dto::Range>, part: Option<i32>) -> S3Res
 
 /// GET and HEAD have types of their own with the same fields. Returns the response and its range.
 macro_rules! respond {
-    ($input:expr, $object:expr, $output:ident) => {{
+    ($input:expr, $object:expr, $keyed:expr, $output:ident) => {{
         let (input, object): (_, &Object) = ($input, $object);
         check_version(input.version_id.as_deref())?;
         let conditions = Conditions {
@@ -138,14 +190,10 @@ macro_rules! respond {
             ("content-type", &input.response_content_type),
         ];
         response.headers = headers(object, &overrides, input.response_expires.as_ref());
-        let checksum = object
-            .record
-            .digests_of(&object.attributes)
-            .and_then(|it| it.checksum.as_ref());
-        let checksum = checksum.filter(|_| input.checksum_mode.is_some() && part.is_none());
-        response
-            .headers
-            .extend(checksum.into_iter().flat_map(|it| it.headers()));
+        response.headers.extend($keyed.headers());
+        if input.checksum_mode.is_some() && input.range.is_none() {
+            response.headers.extend(checksum_headers(object, input.part_number));
+        }
         (response, whole)
     }};
 }
@@ -167,27 +215,35 @@ fn headers(object: &Object, overrides: &[(&'static str, &Option<String>)], expir
     headers
 }
 
-pub(super) async fn get(bucket: &Bucket, input: &GetObjectInput) -> S3Result<S3Response<GetObjectOutput>> {
-    let (object, source) = bucket.source(&input.key).await?;
-    let (mut response, range) = respond!(input, &object, GetObjectOutput);
-    if let Some(source) = source {
+pub(super) async fn get(bucket: &Bucket, request: &S3Request<GetObjectInput>) -> S3Result<S3Response<GetObjectOutput>> {
+    let (object, source) = bucket.source(&request.input.key).await?;
+    let (keyed, cipher) = Keyed::read(&object, &request.headers, OWN)?;
+    let (mut response, range) = respond!(&request.input, &object, keyed, GetObjectOutput);
+    if let Some(mut source) = source {
+        source.cipher = cipher;
         response.output.body = Some(source.into_body(range).await.or_s3()?);
     }
     Ok(response)
 }
 
-pub(super) async fn head(bucket: &Bucket, input: &HeadObjectInput) -> S3Result<S3Response<HeadObjectOutput>> {
-    let (_, object) = bucket.object(&input.key).await?;
-    Ok(respond!(input, &object, HeadObjectOutput).0)
+pub(super) async fn head(
+    bucket: &Bucket,
+    request: &S3Request<HeadObjectInput>,
+) -> S3Result<S3Response<HeadObjectOutput>> {
+    let (_, object) = bucket.object(&request.input.key).await?;
+    let (keyed, _) = Keyed::read(&object, &request.headers, OWN)?;
+    Ok(respond!(&request.input, &object, keyed, HeadObjectOutput).0)
 }
 
 pub(super) async fn attributes(
     bucket: &Bucket,
-    input: &GetObjectAttributesInput,
+    request: &S3Request<GetObjectAttributesInput>,
 ) -> S3Result<GetObjectAttributesOutput> {
     use s3s::dto::Checksum as Sums;
+    let input = &request.input;
     check_version(input.version_id.as_deref())?;
     let (_, object) = bucket.object(&input.key).await?;
+    Keyed::read(&object, &request.headers, OWN)?;
     let wants = |name: &str| {
         input
             .object_attributes
@@ -200,7 +256,7 @@ pub(super) async fn attributes(
         .digests_of(&object.attributes)
         .and_then(|it| it.checksum.as_ref())
         .filter(|_| wants("Checksum"));
-    let parts = parts_count(&object).filter(|_| wants("ObjectParts"));
+
     Ok(GetObjectAttributesOutput {
         checksum: checksum.map(|it| {
             with_checksum!(
@@ -212,10 +268,7 @@ pub(super) async fn attributes(
         }),
         e_tag: wants("ETag").then(|| object.etag()),
         last_modified: Some(time(object.attributes.mtime)),
-        object_parts: parts.map(|count| GetObjectAttributesParts {
-            total_parts_count: Some(count),
-            ..GetObjectAttributesParts::default()
-        }),
+        object_parts: page_of_parts(&object, input).filter(|_| wants("ObjectParts")),
         object_size: wants("ObjectSize").then(|| object.size().cast_signed()),
         storage_class: wants("StorageClass").then(|| "STANDARD".to_owned().into()),
         ..GetObjectAttributesOutput::default()

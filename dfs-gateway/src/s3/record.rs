@@ -18,6 +18,7 @@ use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
 use super::checksum::Checksum;
+use super::encryption::Encryption;
 
 pub(super) const RECORD: &[u8] = b"user.s3";
 /// On a directory that exists only because of the keys in it, and goes with the last of them.
@@ -58,6 +59,9 @@ pub(super) struct Digests {
     /// Of a multipart upload: how many parts in a row have which size.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) parts: Vec<(u32, u64)>,
+    /// The values of the parts' checksums, unless they are too many.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) part_checksums: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) upload: Option<String>,
 }
@@ -72,9 +76,27 @@ pub(super) struct Record {
     pub(super) headers: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) tags: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) encryption: Option<Encryption>,
 }
 
 impl Record {
+    /// A mistake in another field must not lose the salt of a customer's key.
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Least {
+            encryption: Encryption,
+        }
+        let least = || {
+            let Least { encryption } = serde_json::from_slice(bytes).ok()?;
+            Some(Self {
+                encryption: Some(encryption),
+                ..Self::default()
+            })
+        };
+        serde_json::from_slice(bytes).ok().or_else(least)
+    }
+
     /// With the headers and tags of a request.
     pub(super) fn of_request(headers: &HeaderMap) -> S3Result<Self> {
         let mut record = Self {
@@ -92,9 +114,7 @@ impl Record {
                     .join(", ");
             }
             let name = name.as_str();
-            if name.starts_with("x-amz-meta-")
-                || (STORED_HEADERS.contains(&name) || name == "x-amz-server-side-encryption") && !value.is_empty()
-            {
+            if name.starts_with("x-amz-meta-") || STORED_HEADERS.contains(&name) && !value.is_empty() {
                 record.headers.insert(name.to_owned(), value);
             }
         }
@@ -115,9 +135,7 @@ impl Record {
 
     /// Users of mounts can write anything into the attribute, so only these headers are ever sent.
     pub(super) fn response_headers(&self) -> HeaderMap {
-        let is_stored = |name: &str| {
-            name.starts_with("x-amz-meta-") || STORED_HEADERS.contains(&name) || name == "x-amz-server-side-encryption"
-        };
+        let is_stored = |name: &str| name.starts_with("x-amz-meta-") || STORED_HEADERS.contains(&name);
         let header = |(name, value): (&String, &String)| {
             let bytes: Vec<u8> = value.chars().map(|it| u8::try_from(it).unwrap_or(b'?')).collect();
             Some((
@@ -144,9 +162,14 @@ impl Record {
     }
 
     pub(super) fn store(&self) -> Action {
+        let mut stored = self.clone();
+        // Checksums would tell something about the content to readers without the key.
+        if let Some(Encryption::Customer(_)) = self.encryption {
+            (stored.digests.checksum, stored.digests.part_checksums) = (None, Vec::new());
+        }
         Action::SetXattr {
             name: RECORD.to_vec(),
-            value: serde_json::to_vec(self).ok(),
+            value: serde_json::to_vec(&stored).ok(),
         }
     }
 }
@@ -206,7 +229,7 @@ impl Records {
                 Err(error) if error.code != ErrorCode::NoAttribute => return Err(error),
                 _ => Vec::new(),
             };
-            let found = serde_json::from_slice(&bytes).ok().map(Arc::new);
+            let found = Record::parse(&bytes).map(Arc::new);
             if bytes.len() <= CACHED_MAX_BYTES {
                 self.0.lock().put(key(attributes), found.clone());
             }

@@ -19,6 +19,7 @@ use s3s::dto::StreamingBlob;
 use s3s::{S3Error, S3Request, S3Result, StdError, TrailingHeaders, s3_error};
 
 use super::checksum::Algorithm;
+use super::customer::Cipher;
 use super::error::{OrS3, custom};
 use super::record::Digests;
 use crate::edge::Visitor;
@@ -34,30 +35,42 @@ pub(super) const CALLER: Caller = Caller {
 };
 const PIECE: u64 = MAX_IO_SIZE_BYTES as u64;
 
-/// Computes the MD5 and one other checksum of what it writes.
+/// Computes the MD5 and one other checksum of a content, and encrypts it if there is a cipher.
 pub(super) struct Hashing {
     md5: Md5,
+    cipher: Option<Cipher>,
+    offset: u64,
     other: Option<(Algorithm, ChecksumHasher)>,
 }
 
 impl Hashing {
-    pub(super) fn new(algorithm: Option<Algorithm>) -> Self {
+    pub(super) fn new(algorithm: Option<Algorithm>, cipher: Option<Cipher>) -> Self {
         Self {
+            cipher,
+            offset: 0,
             md5: Md5::new(),
             other: algorithm.map(|it| (it, it.hasher())),
         }
     }
 
-    fn update(&mut self, bytes: &[u8]) {
-        self.md5.update(bytes);
+    /// Returns the bytes to store.
+    fn pass(&mut self, bytes: Bytes) -> Result<Bytes> {
+        self.md5.update(&bytes);
         if let Some((_, hasher)) = &mut self.other {
-            hasher.update(bytes);
+            hasher.update(&bytes);
+        }
+        let offset = self.offset;
+        self.offset += bytes.len() as u64;
+        match &self.cipher {
+            Some(cipher) => cipher.apply(offset, &bytes),
+            None => Ok(bytes),
         }
     }
 
     pub(super) fn finish(self) -> Digests {
+        let md5 = self.md5.finalize();
         Digests {
-            etag: hex::encode(self.md5.finalize()),
+            etag: self.cipher.map_or_else(|| hex::encode(md5), |cipher| cipher.etag(&md5)),
             checksum: self.other.map(|(algorithm, hasher)| algorithm.finish(hasher)),
             ..Digests::default()
         }
@@ -137,15 +150,16 @@ impl Upload {
         mut self,
         mut staged: Option<&mut Staged>,
         otherwise: Option<Algorithm>,
+        cipher: Option<Cipher>,
     ) -> S3Result<Digests> {
-        let (mut hashing, mut left) = (Hashing::new(self.algorithm.or(otherwise)), self.length);
+        let (mut hashing, mut left) = (Hashing::new(self.algorithm.or(otherwise), cipher), self.length);
         let wrong_length = || s3_error!(IncompleteBody, "The body does not have the stated length");
         while let Some(body) = &mut self.body
             && let Some(bytes) = body.next().await
         {
             let bytes = bytes.map_err(|error| broken(&error))?;
             left = left.checked_sub(bytes.len() as u64).ok_or_else(wrong_length)?;
-            hashing.update(&bytes);
+            let bytes = hashing.pass(bytes).or_s3()?;
             if let Some(staged) = &mut staged {
                 staged.write(&bytes).await.or_s3()?;
             }
@@ -153,10 +167,13 @@ impl Upload {
         if left > 0 {
             return Err(wrong_length());
         }
-        let digests = hashing.finish();
-        if self.md5.is_some_and(|md5| md5 != digests.etag) {
+        if self
+            .md5
+            .is_some_and(|md5| md5 != hex::encode(hashing.md5.clone().finalize()))
+        {
             return Err(s3_error!(BadDigest, "The body does not match Content-MD5"));
         }
+        let digests = hashing.finish();
         if let Some((algorithm, checksum)) = self.algorithm.zip(digests.checksum.as_ref()) {
             let trailing = || Some(self.trailers?.take()?.get(algorithm.header())?.as_bytes().to_vec());
             if self
@@ -179,6 +196,8 @@ pub(super) struct Source {
     visitor: Arc<Visitor>,
     pub(super) handle: FileHandleId,
     pub(super) attributes: Attributes,
+    /// Decrypts what is read.
+    pub(super) cipher: Option<Cipher>,
 }
 
 impl Drop for Source {
@@ -203,6 +222,7 @@ impl Source {
             visitor: Arc::clone(visitor),
             handle,
             attributes,
+            cipher: None,
         };
         visitor
             .client
@@ -220,7 +240,10 @@ impl Source {
     /// Reads the beginning of the range, and removes it from that.
     async fn read(&self, range: &mut Range<u64>) -> Result<Bytes> {
         let size = (PIECE - range.start % PIECE).min(range.end - range.start);
-        let bytes = self.visitor.client.read(self.handle, range.start, size as u32).await?;
+        let mut bytes = self.visitor.client.read(self.handle, range.start, size as u32).await?;
+        if let Some(cipher) = &self.cipher {
+            bytes = cipher.apply(range.start, &bytes)?;
+        }
         range.start += bytes.len() as u64;
         // A mount has truncated the file.
         if bytes.is_empty() {
@@ -237,9 +260,9 @@ impl Source {
         mut hashing: Option<&mut Hashing>,
     ) -> Result<()> {
         while !range.is_empty() {
-            let bytes = self.read(&mut range).await?;
+            let mut bytes = self.read(&mut range).await?;
             if let Some(hashing) = &mut hashing {
-                hashing.update(&bytes);
+                bytes = hashing.pass(bytes)?;
             }
             staged.write(&bytes).await?;
         }

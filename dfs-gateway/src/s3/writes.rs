@@ -16,6 +16,8 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::bucket::{ATTEMPTS, Bucket, Object, Publication, step};
 use super::checksum::Algorithm;
+use super::customer::{Cipher, OF_SOURCE};
+use super::encryption::{Encryption, Keyed};
 use super::error::{OrS3, keeps_changing};
 use super::key::{Key, SNAPSHOTS};
 use super::reads::{Conditions, check_version};
@@ -62,11 +64,14 @@ pub(super) async fn put(
         Record::of_request(&request.headers)?,
         Upload::new(&request, body)?,
     );
+    let keyed = Keyed::wanted(bucket, &request.headers)
+        .await?
+        .of_parts([(upload.length, 0)]);
     let mut staged = stage(bucket, &key, upload.length).await?;
-    let digests = upload.receive(staged.as_mut(), None).await?;
-    let mut response = S3Response::new(PutObjectOutput {
+    let digests = upload.receive(staged.as_mut(), None, keyed.cipher()?).await?;
+    let mut response = keyed.answer(PutObjectOutput {
         e_tag: Some(ETag::Strong(digests.etag.clone())),
-        server_side_encryption: request.input.server_side_encryption.clone(),
+
         ..PutObjectOutput::default()
     });
     response
@@ -79,7 +84,14 @@ pub(super) async fn put(
             Publication {
                 if_match,
                 if_none_match,
-                ..of_staged(staged.as_ref(), Record { digests, ..record })
+                ..of_staged(
+                    staged.as_ref(),
+                    Record {
+                        digests,
+                        encryption: keyed.encryption,
+                        ..record
+                    },
+                )
             },
         )
         .await?;
@@ -88,7 +100,7 @@ pub(super) async fn put(
 
 pub(super) async fn open_source(
     bucket: &Bucket,
-    source: &CopySource,
+    (source, headers): (&CopySource, &HeaderMap),
     conditions: &Conditions<'_>,
 ) -> S3Result<(Object, Option<Source>)> {
     let CopySource::Bucket {
@@ -100,7 +112,11 @@ pub(super) async fn open_source(
         return Err(s3_error!(NotImplemented, "Access points are not supported"));
     };
     check_version(version_id.as_deref())?;
-    let (object, source) = bucket.open(name).await?.source(key).await?;
+    let (object, mut source) = bucket.open(name).await?.source(key).await?;
+    let (_, cipher) = Keyed::read(&object, headers, OF_SOURCE)?;
+    if let Some(source) = &mut source {
+        source.cipher = cipher;
+    }
     conditions.check(&object).map_err(|_| s3_error!(PreconditionFailed))?;
     Ok((object, source))
 }
@@ -115,12 +131,13 @@ fn condition(headers: &HeaderMap, name: &str) -> S3Result<Option<ETagCondition>>
         .transpose()
 }
 
-/// Clones the source if it is large and in the same volume. No checksum can be computed then.
+/// Clones the source if it is large, in the same volume, and needs no new checksum or cipher.
 async fn fill(
     bucket: &Bucket,
     staged: &mut Staged,
     (object, source): (&Object, &Source),
     algorithm: Option<Algorithm>,
+    cipher: Option<Cipher>,
 ) -> dfs_common::Result<Digests> {
     let known = object
         .record
@@ -128,7 +145,12 @@ async fn fill(
         .cloned()
         .unwrap_or_default();
     let has_checksum = algorithm.is_none() || algorithm == known.checksum.as_ref().map(|it| it.0);
-    if has_checksum && object.size() >= 1 << 20 && staged.share(CALLER, source.handle, object.size()).await? {
+    let is_plain = cipher.is_none() && source.cipher.is_none();
+    if has_checksum
+        && is_plain
+        && object.size() >= 1 << 20
+        && staged.share(CALLER, source.handle, object.size()).await?
+    {
         let is_same =
             stamp_of(&bucket.client().attributes(object.attributes.inode).await?) == stamp_of(&object.attributes);
         return Ok(if is_same {
@@ -137,13 +159,40 @@ async fn fill(
             Digests::default()
         });
     }
-    let mut hashing = Hashing::new(algorithm.or(known.checksum.map(|it| it.0)));
+    let mut hashing = Hashing::new(algorithm.or(known.checksum.map(|it| it.0)), cipher);
     source.copy(0..object.size(), staged, Some(&mut hashing)).await?;
     staged.prepare().await?;
     Ok(hashing.finish())
 }
 
-pub(super) async fn copy(bucket: &Bucket, request: &S3Request<CopyObjectInput>) -> S3Result<CopyObjectOutput> {
+fn replaces_metadata(input: &CopyObjectInput) -> bool {
+    input
+        .metadata_directive
+        .as_ref()
+        .is_some_and(|it| it.as_str() == "REPLACE")
+}
+
+/// The source's, with the headers and tags that the request replaces.
+fn record_of_copy(request: &S3Request<CopyObjectInput>, source: &Object) -> S3Result<Record> {
+    let (stated, mut record) = (Record::of_request(&request.headers)?, Record::clone(&source.record));
+    if replaces_metadata(&request.input) {
+        record.headers = stated.headers;
+    }
+    if request
+        .input
+        .tagging_directive
+        .as_ref()
+        .is_some_and(|it| it.as_str() == "REPLACE")
+    {
+        record.tags = stated.tags;
+    }
+    Ok(record)
+}
+
+pub(super) async fn copy(
+    bucket: &Bucket,
+    request: &S3Request<CopyObjectInput>,
+) -> S3Result<S3Response<CopyObjectOutput>> {
     let (input, key) = (&request.input, Key::parse(&request.input.key)?);
     let conditions = Conditions {
         if_match: input.copy_source_if_match.as_ref(),
@@ -155,29 +204,23 @@ pub(super) async fn copy(bucket: &Bucket, request: &S3Request<CopyObjectInput>) 
         condition(&request.headers, "if-match")?,
         condition(&request.headers, "if-none-match")?,
     );
-    let (object, source) = open_source(bucket, &input.copy_source, &conditions).await?;
-    let (stated, mut record) = (Record::of_request(&request.headers)?, Record::clone(&object.record));
-    let is_replaced = input
-        .metadata_directive
-        .as_ref()
-        .is_some_and(|it| it.as_str() == "REPLACE");
-    if is_replaced {
-        record.headers = stated.headers;
-    }
-    if input
-        .tagging_directive
-        .as_ref()
-        .is_some_and(|it| it.as_str() == "REPLACE")
-    {
-        record.tags = stated.tags;
-    }
+    let (object, source) = open_source(bucket, (&input.copy_source, &request.headers), &conditions).await?;
+    let keyed = Keyed::wanted(bucket, &request.headers)
+        .await?
+        .of_parts([(object.size(), 0)]);
+    let has_cipher = keyed.sealed().is_some() || matches!(object.record.encryption, Some(Encryption::Customer(_)));
+    let mut record = Record {
+        encryption: keyed.encryption.clone(),
+        ..record_of_copy(request, &object)?
+    };
+    let is_replaced = replaces_metadata(input);
     let is_own = matches!(&input.copy_source, CopySource::Bucket { bucket, key, .. } if **bucket == input.bucket && **key == input.key);
-    let etag = if is_own && !is_replaced {
+    let etag = if is_own && !is_replaced && !has_cipher && input.server_side_encryption.is_none() {
         return Err(s3_error!(
             InvalidRequest,
-            "A copy of an object to itself must replace its metadata"
+            "A copy of an object to itself must replace its metadata or its encryption"
         ));
-    } else if is_own && if_match.is_none() && if_none_match.is_none() {
+    } else if is_own && !has_cipher && if_match.is_none() && if_none_match.is_none() {
         let touch = Action::SetAttributes(SetAttributes {
             mtime: Some(SetTime::Now),
             ..SetAttributes::default()
@@ -198,12 +241,15 @@ pub(super) async fn copy(bucket: &Bucket, request: &S3Request<CopyObjectInput>) 
             .map(|it| Algorithm::named(it.as_str()))
             .transpose()?;
         record.digests = match staged.as_mut().zip(source.as_ref()) {
-            Some((staged, source)) => fill(bucket, staged, (&object, source), algorithm).await.or_s3()?,
-            None => Hashing::new(algorithm).finish(),
+            Some((staged, source)) => fill(bucket, staged, (&object, source), algorithm, keyed.cipher()?)
+                .await
+                .or_s3()?,
+            None => Hashing::new(algorithm, keyed.cipher()?).finish(),
         };
         let what = Publication {
             if_match: if_match.as_ref(),
             if_none_match: if_none_match.as_ref(),
+            guard: is_own.then(|| object.unchanged()),
             ..of_staged(staged.as_ref(), record)
         };
         let etag = Some(what.record.digests.etag.clone())
@@ -217,10 +263,10 @@ pub(super) async fn copy(bucket: &Bucket, request: &S3Request<CopyObjectInput>) 
         last_modified: Some(SystemTime::now().into()),
         ..CopyObjectResult::default()
     };
-    Ok(CopyObjectOutput {
+    Ok(keyed.answer(CopyObjectOutput {
         copy_object_result: Some(result),
         ..CopyObjectOutput::default()
-    })
+    }))
 }
 
 fn is_meant(object: &Object, which: &ObjectIdentifier) -> bool {

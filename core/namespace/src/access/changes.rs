@@ -148,7 +148,8 @@ impl<V: View> Checker<'_, V> {
                 self.need_owner("set an access list of", *inode, shares)
             }
             NamespaceOp::Lock { inode, .. } => self.need_lock(*inode),
-            // These only end what the session has. The steps of a transaction are checked one by one.
+            // These only end what the session has. The steps of a transaction are checked one by
+            // one.
             NamespaceOp::Unlock { .. }
             | NamespaceOp::ReturnLocks { .. }
             | NamespaceOp::ReturnHolds { .. }

@@ -12,7 +12,8 @@ use crate::obstacle::{Obstacle, answer_or_obstacle};
 use crate::store::{Overlay, Store};
 
 impl<S: Store> State<S> {
-    /// The inodes that the commit would change now, in ascending order. `None`: it would be refused.
+    /// The inodes that the commit would change now, in ascending order. `None`: it would be
+    /// refused.
     pub fn rehearse(
         &self,
         request: &ChangeRequest,

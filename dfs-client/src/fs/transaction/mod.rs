@@ -80,7 +80,8 @@ impl Transaction {
         }
     }
 
-    /// Whether nothing was changed because of other transactions, so that another attempt may succeed.
+    /// Whether nothing was changed because of other transactions, so that another attempt may
+    /// succeed.
     #[must_use]
     pub fn is_conflict(error: &io::Error) -> bool {
         let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
@@ -200,8 +201,8 @@ impl Transaction {
             .collect())
     }
 
-    /// Makes the commit fail if anything below this directory changes, for a caller that reads it in
-    /// another way.
+    /// Makes the commit fail if anything below this directory changes, for a caller that reads it
+    /// in another way.
     pub async fn watch_tree(&mut self, path: impl AsRef<Path>) -> io::Result<()> {
         let path = path.as_ref();
         let watched = async {
@@ -366,8 +367,9 @@ impl Transaction {
     /// Makes the data durable, and then all changes visible and durable at one instant.
     ///
     /// # Errors
-    /// See [`Self::is_conflict`]. After [`io::ErrorKind::TimedOut`] or the end of the session, it may
-    /// have been committed: look for something that it writes. After other errors nothing is changed.
+    /// See [`Self::is_conflict`]. After [`io::ErrorKind::TimedOut`] or the end of the session, it
+    /// may have been committed: look for something that it writes. After other errors nothing is
+    /// changed.
     pub async fn commit(mut self) -> io::Result<()> {
         let committed = self.both_phases().await;
         committed.map_err(within(Path::new(self.claims.label())))

@@ -142,8 +142,8 @@ impl View {
         self.check_room().map(|()| found)
     }
 
-    /// The stored directory that is nearest to the end of this path of directories, and whether it is
-    /// the end.
+    /// The stored directory that is nearest to the end of this path of directories, and whether it
+    /// is the end.
     pub(super) async fn directory(&mut self, path: &[ValidName]) -> Result<(InodeId, bool)> {
         let (mut at, mut is_stored) = (self.root, true);
         for (depth, name) in path.iter().enumerate() {

@@ -19,7 +19,8 @@ use crate::leader::unexpected;
 const NODES_TOLD: Duration = Duration::from_secs(3);
 
 impl Session {
-    /// The capabilities for the data of a file and of its bases. Only the mounts of users need them.
+    /// The capabilities for the data of a file and of its bases. Only the mounts of users need
+    /// them.
     pub(crate) async fn capabilities(&self, inode: InodeId, deadline: Instant) -> Result<Vec<Capability>> {
         self.make_known(&[inode], deadline).await?;
         let session = self.id();

@@ -217,8 +217,8 @@ impl Session {
         }
     }
 
-    /// For a change that leaves nothing out of date here: the leader recalls what this session has of
-    /// it, like everybody else's.
+    /// For a change that leaves nothing out of date here: the leader recalls what this session has
+    /// of it, like everybody else's.
     pub(crate) async fn change_unleased(
         &self,
         caller: Caller,

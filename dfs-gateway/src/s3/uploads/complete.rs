@@ -1,6 +1,8 @@
 //! Completes an upload. Parts of one size that were each sent once are in place already. Others are
 //! copied into a new file.
 
+use std::collections::BTreeMap;
+
 use dfs_client::staged::Staged;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::namespace::Attributes;
@@ -8,11 +10,12 @@ use dfs_common::wire::transaction::{Content, Guard};
 use hyper::HeaderMap;
 use md5::{Digest, Md5};
 use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CompletedPart, ETag};
-use s3s::{S3Request, S3Result, s3_error};
+use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::state::{self, DATA, Description, PART_MIN_BYTES, Part, Place, Upload, own_name};
 use crate::s3::bucket::{Bucket, Publication};
 use crate::s3::checksum::{Checksum, with_checksum};
+use crate::s3::encryption::Keyed;
 use crate::s3::error::OrS3;
 use crate::s3::key::{Key, name};
 use crate::s3::record::{self, Digests, Record};
@@ -22,7 +25,9 @@ use crate::s3::writes::of_staged;
 /// If more is to be copied, the answer begins at once, so that the client does not give up.
 const SILENT_MAX_BYTES: u64 = 256 << 20;
 /// With more runs of equal parts, the record would not fit, and GET by part number is not offered.
-const RUNS_MAX: usize = 1_000;
+const RUNS_MAX: usize = 500;
+/// With more parts, their checksums are not kept, for the same reason.
+const PART_CHECKSUMS_MAX: usize = 500;
 
 struct Completion {
     bucket: Bucket,
@@ -49,18 +54,20 @@ fn stated_checksum(part: &CompletedPart) -> Option<&String> {
     .next()
 }
 
-fn chosen(
-    listed: &[CompletedPart],
-    stored: &std::collections::BTreeMap<u32, Option<Part>>,
-) -> S3Result<Vec<(u32, Part)>> {
+fn chosen(listed: &[CompletedPart], stored: &BTreeMap<u32, Option<Part>>, keyed: &Keyed) -> S3Result<Vec<(u32, Part)>> {
+    let cipher = if keyed.has_key() { keyed.cipher()? } else { None };
+    let is_masked = keyed.sealed().is_some() && cipher.is_none();
     if !listed.is_sorted_by(|one, next| one.part_number < next.part_number) {
         return Err(s3_error!(InvalidPartOrder));
     }
     let find = |stated: &CompletedPart| {
         let number = u32::try_from(stated.part_number?).ok()?;
-        let part = stored.get(&number)?.clone()?;
-        let has_checksum =
-            stated_checksum(stated).is_none_or(|value| part.checksum.as_ref().is_some_and(|it| it.1 == *value));
+        let mut part = stored.get(&number)?.clone()?;
+        if let Some(cipher) = &cipher {
+            part.checksum = part.checksum.map(|it| cipher.mask(part.nonce, &it));
+        }
+        let has_checksum = is_masked
+            || stated_checksum(stated).is_none_or(|value| part.checksum.as_ref().is_some_and(|it| it.1 == *value));
         (has_checksum && stated.e_tag.as_ref()?.value().trim_matches('"') == part.etag).then_some((number, part))
     };
     let parts: Vec<_> = listed
@@ -88,6 +95,11 @@ fn digests(description: &Description, parts: &[(u32, Part)], headers: &HeaderMap
         .iter()
         .map(|(_, part)| Some((part.checksum.as_ref()?, part.size)))
         .collect();
+    let kept = sums
+        .iter()
+        .flatten()
+        .filter(|_| description.algorithm.is_some() && parts.len() <= PART_CHECKSUMS_MAX);
+    let part_checksums = kept.map(|(it, _)| it.1.clone()).collect();
     let checksum = description.algorithm.zip(sums).and_then(|(algorithm, sums)| {
         if description.is_combined {
             algorithm.combined(&sums)
@@ -107,6 +119,7 @@ fn digests(description: &Description, parts: &[(u32, Part)], headers: &HeaderMap
         etag,
         checksum,
         parts: if runs.len() <= RUNS_MAX { runs } else { Vec::new() },
+        part_checksums,
         upload: None,
     })
 }
@@ -155,10 +168,48 @@ fn whole_file(parts: &[(u32, Part)], stored: usize, size: Option<u64>) -> Option
     }
 }
 
+/// The answer to an earlier copy of the request may have been lost.
+async fn completed_before(
+    bucket: &Bucket,
+    key: &Key,
+    input: &CompleteMultipartUploadInput,
+) -> S3Result<CompleteMultipartUploadOutput> {
+    let object = bucket.find(key).await?;
+    let digests = object
+        .as_ref()
+        .and_then(|it| it.record.digests_of(&it.attributes))
+        .filter(|it| it.upload.as_ref() == Some(&input.upload_id));
+    digests
+        .map(|digests| output(input, digests))
+        .ok_or_else(|| s3_error!(NoSuchUpload))
+}
+
+/// The object's parts and its encryption. As in S3, a customer's key is needed only for a checksum.
+fn content(
+    upload: &Upload,
+    listed: &[CompletedPart],
+    stored: &BTreeMap<u32, Option<Part>>,
+    headers: &HeaderMap,
+) -> S3Result<(Vec<(u32, Part)>, Keyed)> {
+    let keyed = upload.keyed(headers)?;
+    if upload.description.algorithm.is_some() {
+        keyed.cipher()?;
+    }
+    let parts = chosen(listed, stored, &keyed)?;
+    let keyed = keyed.of_parts(parts.iter().map(|(_, part)| (part.size, part.nonce)));
+    if keyed.sealed().is_some_and(|sealed| !sealed.is_bounded()) {
+        return Err(s3_error!(
+            InvalidRequest,
+            "Under a customer's key, too many parts differ in size, follow a gap, or were sent again"
+        ));
+    }
+    Ok((parts, keyed))
+}
+
 pub(crate) async fn complete(
     bucket: Bucket,
     request: S3Request<CompleteMultipartUploadInput>,
-) -> S3Result<CompleteMultipartUploadOutput> {
+) -> S3Result<S3Response<CompleteMultipartUploadOutput>> {
     let (mut input, client) = (request.input, bucket.client());
     let listed = input
         .multipart_upload
@@ -166,23 +217,16 @@ pub(crate) async fn complete(
         .and_then(|it| it.parts)
         .unwrap_or_default();
     let key = Key::parse(&input.key)?;
-    let Some(upload) = Upload::open(&bucket, &input.upload_id)
+    let Some(mut upload) = Upload::open(&bucket, &input.upload_id)
         .await?
         .filter(|it| it.description.key == input.key)
     else {
-        // The answer to an earlier copy of the request may have been lost.
-        let object = bucket.find(&key).await?;
-        let digests = object
-            .as_ref()
-            .and_then(|it| it.record.digests_of(&it.attributes))
-            .filter(|it| it.upload.as_ref() == Some(&input.upload_id));
-        return digests
-            .map(|digests| output(&input, digests))
-            .ok_or_else(|| s3_error!(NoSuchUpload));
+        return completed_before(&bucket, &key, &input).await.map(S3Response::new);
     };
     let guard = Guard::Unchanged((&client.attributes(upload.inode).await.or_s3()?).into());
     let stored = upload.parts(&bucket).await?;
-    let parts = chosen(&listed, &stored)?;
+    let (parts, keyed) = content(&upload, &listed, &stored, &request.headers)?;
+    upload.description.record.encryption.clone_from(&keyed.encryption);
     let digests = Digests {
         upload: Some(input.upload_id.clone()),
         ..digests(&upload.description, &parts, &request.headers)?
@@ -229,14 +273,14 @@ pub(crate) async fn complete(
         let _room = extensions;
         completion.run(&key, length).await
     });
-    if is_long {
-        Ok(CompleteMultipartUploadOutput {
+    Ok(keyed.answer(if is_long {
+        CompleteMultipartUploadOutput {
             future: Some(work),
             ..CompleteMultipartUploadOutput::default()
-        })
+        }
     } else {
-        work.await
-    }
+        work.await?
+    }))
 }
 
 impl Completion {

@@ -25,13 +25,14 @@ use s3s::dto::{
     CreateMultipartUploadInput, CreateMultipartUploadOutput, Initiator, ListMultipartUploadsInput,
     ListMultipartUploadsOutput, MultipartUpload,
 };
-use s3s::{S3Request, S3Result, s3_error};
+use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 pub(super) use self::complete::complete;
 pub(super) use self::parts::{copy_part, list_parts, put_part};
 use self::state::{DATA, Description, Upload};
 use super::bucket::{Bucket, step};
 use super::checksum::Algorithm;
+use super::encryption::Keyed;
 use super::error::OrS3;
 use super::key::{Key, name};
 use super::listing::{PAGE_MAX, Query};
@@ -88,7 +89,7 @@ async fn make_directory(bucket: &Bucket, id: &str, description: &Description) ->
 pub(super) async fn create(
     bucket: &Bucket,
     request: &S3Request<CreateMultipartUploadInput>,
-) -> S3Result<CreateMultipartUploadOutput> {
+) -> S3Result<S3Response<CreateMultipartUploadOutput>> {
     let input = &request.input;
     if Key::parse(&input.key)?.is_directory {
         return Err(s3_error!(
@@ -110,9 +111,13 @@ pub(super) async fn create(
     if is_combined && algorithm.and_then(Algorithm::crc).is_none() {
         return Err(s3_error!(InvalidRequest, "FULL_OBJECT needs a CRC as its algorithm"));
     }
+    let keyed = Keyed::wanted(bucket, &request.headers).await?;
     let description = Description {
         key: input.key.clone(),
-        record: Record::of_request(&request.headers)?,
+        record: Record {
+            encryption: keyed.encryption.clone(),
+            ..Record::of_request(&request.headers)?
+        },
         algorithm,
         is_combined,
     };
@@ -125,14 +130,14 @@ pub(super) async fn create(
         getrandom::u64().map_err(|_| s3_error!(InternalError))?
     );
     make_directory(bucket, &id, &description).await?;
-    Ok(CreateMultipartUploadOutput {
+    Ok(keyed.answer(CreateMultipartUploadOutput {
         bucket: Some(input.bucket.clone()),
         checksum_algorithm: input.checksum_algorithm.clone(),
         checksum_type: algorithm.map(|_| if is_combined { "FULL_OBJECT" } else { "COMPOSITE" }.to_owned().into()),
         key: Some(input.key.clone()),
         upload_id: Some(id),
         ..CreateMultipartUploadOutput::default()
-    })
+    }))
 }
 
 /// The directories of the caller's uploads, by their ids.

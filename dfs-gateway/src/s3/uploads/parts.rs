@@ -10,11 +10,12 @@ use s3s::dto::{
     self, CopyPartResult, ETag, Initiator, ListPartsInput, ListPartsOutput, UploadPartCopyInput, UploadPartCopyOutput,
     UploadPartInput, UploadPartOutput,
 };
-use s3s::{S3Request, S3Result, s3_error};
+use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::state::{DATA, PART_MIN_BYTES, Part, Place, SIZE, Upload, own_name, part_name};
 use crate::s3::bucket::{ATTEMPTS, Bucket, step};
 use crate::s3::checksum::with_checksum;
+use crate::s3::encryption::{Encryption, Keyed};
 use crate::s3::error::{OrS3, is_gone, keeps_changing};
 use crate::s3::key::name;
 use crate::s3::listing::PAGE_MAX;
@@ -24,7 +25,8 @@ use crate::s3::transfer::{self, BODY_MAX_BYTES, CALLER, Hashing};
 use crate::s3::writes::open_source;
 
 const PARTS_MAX: u32 = 10_000;
-/// `data` counts against quotas up to its last part, so a part that comes far too early is kept apart.
+/// `data` counts against quotas up to its last part, so a part that comes far too early is kept
+/// apart.
 const AHEAD_MAX: u64 = 256;
 
 /// A part that is being written.
@@ -32,6 +34,7 @@ struct Writing {
     number: u32,
     place: Place,
     size: u64,
+    nonce: u64,
     staged: Staged,
 }
 
@@ -88,8 +91,14 @@ async fn begin(bucket: &Bucket, upload: &Upload, number: i32, size: u64) -> S3Re
         Place::Data(offset) => bucket.client().stage_into(upload.data.inode, offset).await,
         Place::Own | Place::Repeated => bucket.client().stage(CALLER, upload.inode).await,
     };
+    // Only one request ever claims a part. The others must not use its nonce for another content.
+    let nonce = match place {
+        Place::Repeated => getrandom::u64().map_err(|_| s3_error!(InternalError))? | 1 << 63,
+        _ => number.into(),
+    };
     Ok(Writing {
         number,
+        nonce,
         place,
         size,
         staged: staged.if_there()?.ok_or_else(|| s3_error!(NoSuchUpload))?,
@@ -103,9 +112,11 @@ async fn finish(
         number,
         place,
         size,
+        nonce,
         staged,
     }: Writing,
     digests: &Digests,
+    keyed: &Keyed,
 ) -> S3Result<()> {
     let now = SystemTime::UNIX_EPOCH
         .elapsed()
@@ -116,8 +127,12 @@ async fn finish(
         place,
         size,
         etag: digests.etag.clone(),
-        checksum: digests.checksum.clone(),
+        checksum: match keyed.cipher()? {
+            Some(cipher) => digests.checksum.as_ref().map(|it| cipher.mask(nonce, it)),
+            None => digests.checksum.clone(),
+        },
         time: Timestamp::from_parts(now, 0),
+        nonce,
     };
     let (path, own) = (upload.entry(&part_name(number))?, upload.entry(&own_name(number))?);
     let mut steps = match place {
@@ -162,7 +177,10 @@ async fn finish(
     }
 }
 
-pub(crate) async fn put_part(bucket: &Bucket, mut request: S3Request<UploadPartInput>) -> S3Result<UploadPartOutput> {
+pub(crate) async fn put_part(
+    bucket: &Bucket,
+    mut request: S3Request<UploadPartInput>,
+) -> S3Result<S3Response<UploadPartOutput>> {
     let body = request.input.body.take();
     let (input, body) = (&request.input, transfer::Upload::new(&request, body)?);
     let upload = Upload::find(bucket, &input.key, &input.upload_id).await?;
@@ -176,27 +194,38 @@ pub(crate) async fn put_part(bucket: &Bucket, mut request: S3Request<UploadPartI
             "The part has another checksum algorithm than its upload"
         ));
     }
+    let keyed = upload.keyed(&request.headers)?;
+    keyed.cipher()?;
     let mut writing = begin(bucket, &upload, input.part_number, body.length).await?;
-    let digests = body.receive(Some(&mut writing.staged), algorithm).await?;
-    finish(bucket, &upload, writing, &digests).await?;
-    Ok(with_checksum!(
+    let keyed = keyed.of_parts([(writing.size, writing.nonce)]);
+    let digests = body
+        .receive(Some(&mut writing.staged), algorithm, keyed.cipher()?)
+        .await?;
+    finish(bucket, &upload, writing, &digests, &keyed).await?;
+    Ok(keyed.answer(with_checksum!(
         digests.checksum.as_ref(),
         UploadPartOutput {
             e_tag: Some(ETag::Strong(digests.etag.clone())),
             ..UploadPartOutput::default()
         }
-    ))
+    )))
 }
 
-pub(crate) async fn copy_part(bucket: &Bucket, input: &UploadPartCopyInput) -> S3Result<UploadPartCopyOutput> {
+pub(crate) async fn copy_part(
+    bucket: &Bucket,
+    request: &S3Request<UploadPartCopyInput>,
+) -> S3Result<S3Response<UploadPartCopyOutput>> {
+    let input = &request.input;
     let upload = Upload::find(bucket, &input.key, &input.upload_id).await?;
+    let keyed = upload.keyed(&request.headers)?;
+    keyed.cipher()?;
     let conditions = Conditions {
         if_match: input.copy_source_if_match.as_ref(),
         if_none_match: input.copy_source_if_none_match.as_ref(),
         if_modified_since: input.copy_source_if_modified_since.as_ref(),
         if_unmodified_since: input.copy_source_if_unmodified_since.as_ref(),
     };
-    let (object, source) = open_source(bucket, &input.copy_source, &conditions).await?;
+    let (object, source) = open_source(bucket, (&input.copy_source, &request.headers), &conditions).await?;
     let range = match input.copy_source_range.as_deref().map(dto::Range::parse) {
         None => 0..object.size(),
         Some(Ok(dto::Range::Int {
@@ -215,7 +244,8 @@ pub(crate) async fn copy_part(bucket: &Bucket, input: &UploadPartCopyInput) -> S
         return Err(s3_error!(EntityTooLarge, "A part may have 5 GiB"));
     }
     let mut writing = begin(bucket, &upload, input.part_number, range.end - range.start).await?;
-    let mut hashing = Hashing::new(upload.description.algorithm);
+    let keyed = keyed.of_parts([(writing.size, writing.nonce)]);
+    let mut hashing = Hashing::new(upload.description.algorithm, keyed.cipher()?);
     if let Some(source) = source {
         source
             .copy(range, &mut writing.staged, Some(&mut hashing))
@@ -224,7 +254,7 @@ pub(crate) async fn copy_part(bucket: &Bucket, input: &UploadPartCopyInput) -> S
     }
     writing.staged.prepare().await.or_s3()?;
     let digests = hashing.finish();
-    finish(bucket, &upload, writing, &digests).await?;
+    finish(bucket, &upload, writing, &digests, &keyed).await?;
     let result = with_checksum!(
         digests.checksum.as_ref(),
         CopyPartResult {
@@ -232,10 +262,10 @@ pub(crate) async fn copy_part(bucket: &Bucket, input: &UploadPartCopyInput) -> S
             last_modified: Some(SystemTime::now().into())
         }
     );
-    Ok(UploadPartCopyOutput {
+    Ok(keyed.answer(UploadPartCopyOutput {
         copy_part_result: Some(result),
         ..UploadPartCopyOutput::default()
-    })
+    }))
 }
 
 pub(crate) async fn list_parts(bucket: &Bucket, input: ListPartsInput) -> S3Result<ListPartsOutput> {
@@ -249,9 +279,10 @@ pub(crate) async fn list_parts(bucket: &Bucket, input: ListPartsInput) -> S3Resu
     let mut later = all
         .filter_map(|(number, part)| Some((number.cast_signed(), part?)))
         .filter(|&(number, _)| number > after);
+    let is_masked = matches!(upload.description.record.encryption, Some(Encryption::Customer(_)));
     let listed = |(number, part): (i32, Part)| {
         with_checksum!(
-            part.checksum.as_ref(),
+            part.checksum.as_ref().filter(|_| !is_masked),
             Listed {
                 e_tag: Some(ETag::Strong(part.etag.clone())),
                 last_modified: Some(time(part.time)),

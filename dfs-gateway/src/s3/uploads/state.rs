@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use dfs_common::wire::namespace::{Attributes, FileKind, ListedName, NAMES_MAX, NamespaceAnswer, NamespaceRead};
 use dfs_common::wire::transaction::{Action, Guard, STEPS_MAX};
 use dfs_common::{ErrorCode, InodeId, Result, ValidName};
+use hyper::HeaderMap;
 use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
 use crate::s3::bucket::{Bucket, step};
 use crate::s3::checksum::{Algorithm, Checksum};
+use crate::s3::customer::OWN;
+use crate::s3::encryption::Keyed;
 use crate::s3::error::OrS3;
 use crate::s3::key::{UPLOADS, name};
 use crate::s3::record::{IMPLICIT, Record};
@@ -48,8 +51,11 @@ pub(super) struct Part {
     pub(super) place: Place,
     pub(super) size: u64,
     pub(super) etag: String,
+    /// Under a customer's key, it is masked.
     pub(super) checksum: Option<Checksum>,
     pub(super) time: dfs_common::Timestamp,
+    /// For a customer's key.
+    pub(super) nonce: u64,
 }
 
 pub(super) struct Upload {
@@ -112,6 +118,10 @@ impl Upload {
             .await?
             .filter(|it| it.description.key == key)
             .ok_or_else(|| s3_error!(NoSuchUpload))
+    }
+
+    pub(super) fn keyed(&self, headers: &HeaderMap) -> S3Result<Keyed> {
+        Keyed::stored(self.description.record.encryption.as_ref(), headers, OWN)
     }
 
     pub(super) fn entry(&self, text: &str) -> S3Result<Vec<ValidName>> {

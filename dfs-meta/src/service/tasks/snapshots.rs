@@ -1,4 +1,5 @@
-//! Follows the schedules of snapshots, drops the rows of removed ones, and releases the bases that no clone shows.
+//! Follows the schedules of snapshots, drops the rows of removed ones, and releases the bases that
+//! no clone shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

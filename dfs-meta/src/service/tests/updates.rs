@@ -130,7 +130,8 @@ impl Sent<'_> {
         let before = rows(world);
         for (number, (peer, request, first)) in self.all.into_iter().enumerate().rev() {
             let late = world.call(peer, request.clone()).await;
-            if number == 0 {
+            // These two belong to the session, which has been evicted.
+            if number == 0 || matches!(first, MetaResponse::Base(..)) {
                 assert!(matches!(late, MetaResponse::Failed(error) if error.code == ErrorCode::SessionExpired));
             } else {
                 assert_eq!(essence(late), essence(first), "{request:?}");

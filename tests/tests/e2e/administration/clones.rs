@@ -85,7 +85,7 @@ truncate -s 1 alice.mnt/v/b; fails quota dfs clone alice.mnt/v/a alice.mnt/v/c; 
 says 'are copied' dfs clone $V/a $M; cmp large $M/a
 dfs clone $V/small $V/twin; says '/v/twin (inode' dfs shred $V/small; is "$(anew cat v/twin)" small
 says '/v/a (inode' dfs shred $V/b; anew cmp $L/large v/a
-says clone dfs audit tail
+says ' clone ' dfs audit search
 "#;
 
 #[test]

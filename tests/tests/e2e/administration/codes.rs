@@ -144,7 +144,8 @@ fn every_code_has_a_case() {
         include_str!("../../../suites/machines/domains.sh"),
         include_str!("../../../suites/machines/far.sh"),
     );
-    let text = [SERVERS, DISKS, ROOM, MACHINES, KEYS, PROTECTION, domains, far].concat();
+    let gateways = super::gateway_at_length::BAD_DAYS;
+    let text = [SERVERS, DISKS, ROOM, MACHINES, KEYS, PROTECTION, gateways, domains, far].concat();
     let mut all: BTreeSet<_> = HealthCode::ALL.iter().copied().collect();
     // These have tests of their own below.
     all.retain(|code| ![HealthCode::NodeUnheard, HealthCode::RemovedFilesOpen].contains(code));

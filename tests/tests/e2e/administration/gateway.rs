@@ -115,7 +115,51 @@ kill $PROXIED_pid; soon fails 503 curl -fsS $PROXIED/_dfs/ready; wait $PROXIED_p
 is "$(dfs status -o json | jq '.gateways | length')" 2
 "#;
 
-const CACHE: &str = r#"
+/// Follows `OBJECTS`.
+const ENCRYPTION: &str = r#"
+gateway PROXIED --behind-tls
+boto <<'END'
+s3, B = client("alice", "PROXIED"), {"Bucket": "sealed"}
+K, OTHER = ({"SSECustomerAlgorithm": "AES256", "SSECustomerKey": byte * 32} for byte in "ab")
+source = lambda key: {f"CopySource{name}": value for name, value in key.items()}
+get = lambda key, **more: s3.get_object(**B, Key=key, **more)["Body"].read()
+s3.create_bucket(**B)
+text = b"plain " * 400_000
+tag = s3.put_object(**B, Key="one", Body=text, **K)["ETag"]
+same((get("one", **K), get("one", Range="bytes=1048571-1048600", **K)), (text, text[1048571:1048601]))
+assert b"plain" not in open(f"{M}/sealed/one", "rb").read() and hashlib.md5(text).hexdigest() not in tag
+assert b"CRC" not in os.getxattr(f"{M}/sealed/one", "user.s3")
+same([code(get, key="one"), code(get, key="one", **OTHER)], ["InvalidRequest", "InvalidArgument"])
+same(code(client("alice").get_object, **B, Key="one", **K), "InvalidRequest")
+same(code(s3.copy_object, **B, Key="two", CopySource="sealed/one"), "InvalidRequest")
+s3.copy_object(**B, Key="one", CopySource="sealed/one", **source(K), **OTHER)
+s3.copy_object(**B, Key="two", CopySource="sealed/one", **source(OTHER))
+same((get("one", **OTHER), open(f"{M}/sealed/two", "rb").read()), (text, text))
+os.truncate(f"{M}/sealed/one", 9); same(code(get, key="one", **OTHER), "InvalidObjectState")
+
+url = s3.generate_presigned_url("put_object", {**B, "Key": "x"}) + "&X-Amz-Server-Side-Encryption-Customer-Key=k"
+assert b"belongs into headers" in subprocess.check_output(["curl", "-sX", "PUT", url])
+parts = [os.urandom((5 << 20) + 3), b"end"]
+U = {**B, "Key": "large", "UploadId": s3.create_multipart_upload(**B, Key="large", **K)["UploadId"]}
+same(code(s3.upload_part, **U, PartNumber=1, Body=b"x", **OTHER), "InvalidArgument")
+tags = {n: s3.upload_part(**U, PartNumber=n, Body=body, **K)["ETag"] for n, body in [(7, b"old"), (2, parts[0]), (7, parts[1])]}
+crc = s3.put_object(**B, Key="end", Body=b"end")["ChecksumCRC32"]
+assert crc not in os.readlink(f"{M}/sealed/.dfs-uploads-{os.stat(f'{M}/sealed').st_uid}/{U['UploadId']}/00007")
+s3.complete_multipart_upload(**U, MultipartUpload={"Parts": [{"PartNumber": n, "ETag": tags[n]} for n in (2, 7)]})
+same(get("large", **K), b"".join(parts))
+listed = s3.get_object_attributes(**B, Key="large", ObjectAttributes=["ObjectParts"], **K)["ObjectParts"]["Parts"]
+same([part["Size"] for part in listed], [len(part) for part in parts])
+
+same(code(s3.put_object, **B, Key="x", ServerSideEncryption="aws:kms", SSEKMSKeyId="mine"), "KMS.NotFoundException")
+rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "dfs"}}
+s3.put_bucket_encryption(**B, ServerSideEncryptionConfiguration={"Rules": [rule]}); s3.put_object(**B, Key="x")
+same(s3.head_object(**B, Key="x")["SSEKMSKeyId"], "dfs")
+s3.put_object_acl(**B, Key="x", ACL="private"); s3.put_bucket_acl(**B, ACL="private")
+same([os.stat(f"{M}/sealed/{name}").st_mode & 0o777 for name in ("x", "")], [0o600, 0o700])
+END
+"#;
+
+const CACHE: &str = r"
 seq 1000000 | sed 's/$/ plain/' > $M/file; mkdir cached; dfs mount cached -o cache=cache,cache_size=64M
 fails 'has no disk cache' dfs warm $M/file
 dfs warm cached/file > /dev/null
@@ -125,9 +169,9 @@ printf changed | dd of=$M/file bs=1 seek=5000000 conv=notrunc status=none
 cmp $M/file cached/file; dfs warm cached/file > /dev/null
 dfs umount cached; for piece in cache/*/*; do printf rot | dd of=$piece bs=1 seek=500 conv=notrunc status=none; done
 dfs mount cached -o cache=cache; cmp $M/file cached/file
-"#;
+";
 
 #[test]
 fn clients_and_mounts_see_the_same_objects() {
-    script(&DevCluster::up(), &format!("{GATEWAYS}{OBJECTS}{CACHE}"));
+    script(&DevCluster::up(), &format!("{GATEWAYS}{OBJECTS}{ENCRYPTION}{CACHE}"));
 }

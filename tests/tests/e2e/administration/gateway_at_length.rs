@@ -30,7 +30,7 @@ wait $THREE_pid
 echo "no request failed while a gateway stopped"
 "#;
 
-const BAD_DAYS: &str = r#"
+pub(super) const BAD_DAYS: &str = r#"
 gateway ONE; gateway TWO; dfs s3 limit set unlimited
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=dfs -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem 2> /dev/null
 gateway SECURE --tls-cert cert.pem --tls-key key.pem; SECURE=https${SECURE#http}

@@ -1,6 +1,6 @@
 //! A transaction changes everything or nothing, and only if its guards hold.
 
-use dfs_common::wire::namespace::NamespaceOp;
+use dfs_common::wire::namespace::{NamespaceOp, NewData, NewKey};
 use dfs_common::wire::transaction::{Action, Atomic, Content, Guard, Step};
 use dfs_common::{ErrorCode, InodeId};
 
@@ -16,11 +16,15 @@ fn step(path: &str, action: Action) -> Step {
     }
 }
 
-fn put(bench: &mut Bench, path: &str) -> Step {
+/// `number` is that of its data id.
+fn put(bench: &mut Bench, path: &str, number: u64) -> Step {
     let staged = bench.entry(NamespaceOp::CreateUnnamed {
         parent: ROOT,
         mode: 0o600.into(),
-        key: key(),
+        key: NewKey {
+            data: NewData::OfSession(number),
+            ..key()
+        },
     });
     step(
         path,
@@ -55,8 +59,8 @@ fn a_step_that_fails_undoes_those_before_it() {
     }
     let steps = vec![
         step("new", Action::Mkdir(0o755.into())),
-        put(&mut bench, "new/file"),
-        put(&mut bench, "kept"),
+        put(&mut bench, "new/file", 1),
+        put(&mut bench, "kept", 2),
         step(
             "moved",
             Action::Rename {
