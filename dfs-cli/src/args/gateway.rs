@@ -33,7 +33,7 @@ pub(crate) struct GatewayArgs {
     /// The private key of that certificate, in PEM
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub(crate) tls_key: Option<PathBuf>,
-    /// A proxy in front serves HTTPS, so accept bearer tokens over HTTP
+    /// A proxy in front serves HTTPS, so accept bearer tokens and customers' keys over HTTP
     #[arg(long, conflicts_with = "tls_cert")]
     pub(crate) behind_tls: bool,
     /// After SIGTERM, how long to go on listening while /_dfs/ready says no
