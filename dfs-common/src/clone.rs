@@ -13,10 +13,11 @@ use std::ops::Range;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::id::SnapshotId;
+use crate::cut::CutKind;
+use crate::id::{DataId, SnapshotId};
+use crate::layout::Layout;
 use crate::ranges::ByteRanges;
 use crate::wire::file_key::WrappedKey;
-use crate::{CutKind, DataId, Layout};
 
 /// A read takes one request for each layer.
 pub const LAYERS_MAX: usize = 4;

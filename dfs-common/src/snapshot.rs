@@ -8,10 +8,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::DataId;
 use crate::clone::BaseId;
 use crate::error::{Error, ErrorCode, Reason};
-use crate::id::{InodeId, SnapshotId};
+use crate::id::{DataId, InodeId, SnapshotId};
 use crate::name::ValidName;
 use crate::time::Timestamp;
 use crate::volume::VolumeId;

@@ -190,8 +190,9 @@ fn only_openmetrics_ends_with_a_mark() {
 #[test]
 fn metrics_and_their_labels_are_those_of_the_list() {
     let mut offered = BTreeSet::new();
-    for role in [Role::Meta, Role::Storage, Role::Client, Role::Keys] {
-        let page = page(role, Format::Classic);
+    let roles = [Role::Meta, Role::Storage, Role::Client, Role::Keys].map(Process::Of);
+    for process in roles.into_iter().chain([Process::Gateway]) {
+        let (role, page) = (process.role(), page(process, Format::Classic));
         let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE "));
         offered.extend(types.map(|name_and_type| format!("{role} {name_and_type}")));
     }

@@ -26,4 +26,5 @@ mod writing;
 pub(crate) use buffers::Buffers;
 pub(crate) use name_cache::NameCache;
 
-pub(crate) use session::{Introduction, LOCKS_RECALLED, Route, SYSTEM, Session};
+pub(crate) use session::changes::Route;
+pub(crate) use session::{Introduction, LOCKS_RECALLED, SYSTEM, Session};

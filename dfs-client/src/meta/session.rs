@@ -6,7 +6,7 @@
 //! in the new session, since it may have taken effect.
 
 mod access;
-mod changes;
+pub(super) mod changes;
 mod keep_alive;
 mod keys;
 mod life;
@@ -36,7 +36,6 @@ use crate::keys::Keys;
 use crate::leader::Leader;
 use crate::routing::RoutingCache;
 
-pub(crate) use changes::Route;
 pub(crate) use life::Introduction;
 use life::{Life, open_session};
 

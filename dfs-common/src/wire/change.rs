@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+pub use super::attributes::InodeVersion;
 use super::hold::ListGrant;
 use super::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp};
 use crate::error::Error;
@@ -74,25 +75,6 @@ impl Premise {
         match self {
             Self::Unchanged(versions) => versions,
             Self::Hold | Self::SoleWriter => &[],
-        }
-    }
-}
-
-/// One state of an inode. The counter alone could be reached by another mount's change in place of
-/// one that was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InodeVersion {
-    pub inode: InodeId,
-    pub change: u64,
-    pub ctime: Timestamp,
-}
-
-impl From<&Attributes> for InodeVersion {
-    fn from(attributes: &Attributes) -> Self {
-        Self {
-            inode: attributes.inode,
-            change: attributes.change,
-            ctime: attributes.ctime,
         }
     }
 }

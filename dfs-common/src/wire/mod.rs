@@ -7,6 +7,7 @@
 //! stay for as long as that range includes its version.
 
 mod access;
+mod attributes;
 pub mod audit;
 mod awaited;
 pub mod backup;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::access::AccessAnswer;
-use super::namespace::{Attributes, FileKind};
+use super::attributes::{Attributes, FileKind};
 use crate::{FileLock, InodeId, PrincipalName, ValidName};
 
 /// Reads in one request.

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::change::InodeVersion;
-use super::namespace::{NewMode, SetAttributes};
+use super::attributes::{InodeVersion, NewMode, SetAttributes};
 use crate::{InodeId, SessionId, ValidName};
 
 /// One command applies a whole transaction, and all other commands wait for it. These limits bound

@@ -9,15 +9,17 @@ use dfs_common::wire::meta::InodeVersion;
 use dfs_common::wire::namespace::{Attributes, FileKind, NewMode};
 use dfs_common::wire::transaction::{Action, Atomic, Content, Guard, Step};
 use dfs_common::{ErrorCode, InodeId, Result, ValidName};
+use lru::LruCache;
+use parking_lot::Mutex;
 use s3s::dto::{ETag, ETagCondition, Owner};
 use s3s::{S3Request, S3Result, s3_error};
+use tokio::time::Instant;
 
 use super::access::Admitted;
-use super::encryption::Defaults;
 use super::error::{OrS3, is_gone, keeps_changing, of_cluster};
 use super::key::Key;
 use super::names::Directories;
-use super::record::{IMPLICIT, Record, Records};
+use super::record::{Encryption, IMPLICIT, Record, Records};
 use super::transfer::{CALLER, Source};
 use crate::edge::Visitor;
 
@@ -38,7 +40,8 @@ pub(crate) struct Settings {
 pub(super) struct Store {
     pub(super) settings: Settings,
     pub(super) records: Records,
-    pub(super) defaults: Defaults,
+    /// The default encryption of buckets, and when it was read.
+    pub(super) defaults: Mutex<LruCache<InodeId, (Instant, Option<Encryption>)>>,
     pub(super) directories: Directories,
 }
 

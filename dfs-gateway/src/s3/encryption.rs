@@ -2,22 +2,18 @@
 //! servers, so `AES256` and `aws:kms` only differ in what answers say. A customer's key adds a
 //! layer.
 
-use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use dfs_common::InodeId;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
-use lru::LruCache;
-use parking_lot::Mutex;
 use s3s::dto::{ServerSideEncryptionByDefault, ServerSideEncryptionConfiguration, ServerSideEncryptionRule};
 use s3s::{S3Result, s3_error};
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::bucket::{Bucket, Object};
 use super::customer::{Cipher, CustomerKey, OWN, Sealed};
 use super::error::{OrS3, custom};
+use super::record::Encryption;
 use super::settings::{self, ENCRYPTION};
 
 const KIND: &str = "x-amz-server-side-encryption";
@@ -26,16 +22,6 @@ const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";
 const KEY_IDS: [&str; 2] = ["dfs", "alias/aws/s3"];
 /// How long a gateway goes by a bucket's default. Asking for each PUT would cost it a round trip.
 const DEFAULT_KEPT: Duration = Duration::from_secs(1);
-const DEFAULTS_MAX: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Encryption {
-    Aes256,
-    /// With the id of the key.
-    Kms(String),
-    Customer(Sealed),
-}
 
 fn named(kind: &str, id: Option<&str>) -> S3Result<Encryption> {
     match (kind, id) {
@@ -69,7 +55,7 @@ impl Keyed {
             (Some(_), Some(_)) => return Err(s3_error!(InvalidArgument, "A customer's key excludes {KIND}")),
             (Some(key), None) => Some(Encryption::Customer(Sealed::new(key)?)),
             (None, Some(_)) => Some(named(kind.unwrap_or_default(), id)?),
-            (None, None) => bucket.store.defaults.of(bucket).await?,
+            (None, None) => known_default(bucket).await?,
         };
         Ok(Self { encryption, key })
     }
@@ -154,35 +140,26 @@ impl Keyed {
     }
 }
 
-/// What buckets give the objects whose requests name no encryption.
-#[derive(Debug)]
-pub(super) struct Defaults(Mutex<LruCache<InodeId, (Instant, Option<Encryption>)>>);
-
-impl Defaults {
-    pub(super) fn new() -> Self {
-        Self(Mutex::new(LruCache::new(DEFAULTS_MAX)))
+/// What the bucket gives objects whose requests name no encryption.
+async fn known_default(bucket: &Bucket) -> S3Result<Option<Encryption>> {
+    let known = bucket.store.defaults.lock().get(&bucket.inode).cloned();
+    if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < DEFAULT_KEPT) {
+        return Ok(known);
     }
-
-    async fn of(&self, bucket: &Bucket) -> S3Result<Option<Encryption>> {
-        let known = self.0.lock().get(&bucket.inode).cloned();
-        if let Some((_, known)) = known.filter(|(since, _)| since.elapsed() < DEFAULT_KEPT) {
-            return Ok(known);
-        }
-        let (since, found) = (
-            Instant::now(),
-            bucket.client().attributes(bucket.inode).await.if_there()?,
-        );
-        let Some(found) = found.filter(|it| it.rights.is_none_or(|may| may.read)) else {
-            return Ok(None);
-        };
-        let default = if found.has_xattrs {
-            stored_default(bucket).await?
-        } else {
-            None
-        };
-        self.0.lock().put(bucket.inode, (since, default.clone()));
-        Ok(default)
-    }
+    let (since, found) = (
+        Instant::now(),
+        bucket.client().attributes(bucket.inode).await.if_there()?,
+    );
+    let Some(found) = found.filter(|it| it.rights.is_none_or(|may| may.read)) else {
+        return Ok(None);
+    };
+    let default = if found.has_xattrs {
+        stored_default(bucket).await?
+    } else {
+        None
+    };
+    bucket.store.defaults.lock().put(bucket.inode, (since, default.clone()));
+    Ok(default)
 }
 
 async fn stored_default(bucket: &Bucket) -> S3Result<Option<Encryption>> {
@@ -208,7 +185,7 @@ pub(super) async fn set_default(bucket: &Bucket, wanted: Option<&ServerSideEncry
         Some(_) => return Err(s3_error!(MalformedXML, "There must be one rule, with a default")),
     };
     settings::set(bucket, ENCRYPTION, default).await?;
-    bucket.store.defaults.0.lock().pop(&bucket.inode);
+    bucket.store.defaults.lock().pop(&bucket.inode);
     Ok(())
 }
 

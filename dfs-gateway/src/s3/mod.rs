@@ -21,9 +21,12 @@ mod uploads;
 mod writes;
 
 use std::io;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use lru::LruCache;
+use parking_lot::Mutex;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::host::SingleDomain;
 use s3s::service::{S3Service, S3ServiceBuilder};
@@ -42,6 +45,8 @@ use crate::edge::Edge;
 /// The longest is the list of 10,000 parts with their checksums.
 const XML_MAX_BYTES: usize = 4 << 20;
 
+const DEFAULTS_MAX: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
+
 type Answer<T> = S3Result<S3Response<T>>;
 
 /// Marks the one answer in which S3 has an ETag without quotes. `s3s` always writes them.
@@ -54,7 +59,7 @@ pub(crate) fn service(edge: &Arc<Edge>, settings: Settings, domain: Option<&str>
     let store = Store {
         settings,
         records: record::Records::new(),
-        defaults: encryption::Defaults::new(),
+        defaults: Mutex::new(LruCache::new(DEFAULTS_MAX)),
         directories: names::Directories::new(),
     };
     let (mut builder, mut config) = (S3ServiceBuilder::new(Operations(Arc::new(store))), S3Config::default());

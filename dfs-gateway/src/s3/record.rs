@@ -18,7 +18,7 @@ use s3s::{S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
 use super::checksum::Checksum;
-use super::encryption::Encryption;
+use super::customer::Sealed;
 
 pub(super) const RECORD: &[u8] = b"user.s3";
 /// On a directory that exists only because of the keys in it, and goes with the last of them.
@@ -47,6 +47,15 @@ pub(super) fn stamp_of(attributes: &Attributes) -> Stamp {
         .file
         .as_ref()
         .map_or_else(Stamp::default, |file| stamp((file.data, file.versions.sum())))
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Encryption {
+    Aes256,
+    /// With the id of the key.
+    Kms(String),
+    Customer(Sealed),
 }
 
 /// What holds only as long as nobody writes to the file.

@@ -17,11 +17,11 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::bucket::{ATTEMPTS, Bucket, Object, Publication, step};
 use super::checksum::Algorithm;
 use super::customer::{Cipher, OF_SOURCE};
-use super::encryption::{Encryption, Keyed};
+use super::encryption::Keyed;
 use super::error::{OrS3, keeps_changing};
 use super::key::{Key, SNAPSHOTS};
 use super::reads::{Conditions, check_version};
-use super::record::{self, Digests, IMPLICIT, RECORD, Record, made_up_etag, stamp_of, time};
+use super::record::{self, Digests, Encryption, IMPLICIT, RECORD, Record, made_up_etag, stamp_of, time};
 use super::tags::Tags;
 use super::transfer::{CALLER, Hashing, Source, Upload};
 

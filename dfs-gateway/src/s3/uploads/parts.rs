@@ -15,12 +15,12 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::state::{DATA, PART_MIN_BYTES, Part, Place, SIZE, Upload, own_name, part_name};
 use crate::s3::bucket::{ATTEMPTS, Bucket, step};
 use crate::s3::checksum::with_checksum;
-use crate::s3::encryption::{Encryption, Keyed};
+use crate::s3::encryption::Keyed;
 use crate::s3::error::{OrS3, is_gone, keeps_changing};
 use crate::s3::key::name;
 use crate::s3::listing::PAGE_MAX;
 use crate::s3::reads::Conditions;
-use crate::s3::record::{Digests, time};
+use crate::s3::record::{Digests, Encryption, time};
 use crate::s3::transfer::{self, BODY_MAX_BYTES, CALLER, Hashing};
 use crate::s3::writes::open_source;
 
