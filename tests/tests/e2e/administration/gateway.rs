@@ -120,7 +120,10 @@ const ENCRYPTION: &str = r#"
 gateway PROXIED --behind-tls
 boto <<'END'
 s3, B = client("alice", "PROXIED"), {"Bucket": "sealed"}
-K, OTHER = ({"SSECustomerAlgorithm": "AES256", "SSECustomerKey": byte * 32} for byte in "ab")
+# boto3 encodes a key itself only for some operations.
+from base64 import b64encode
+K, OTHER = ({"SSECustomerAlgorithm": "AES256", "SSECustomerKey": b64encode(key).decode(),
+    "SSECustomerKeyMD5": b64encode(hashlib.md5(key).digest()).decode()} for key in (b"a" * 32, b"b" * 32))
 source = lambda key: {f"CopySource{name}": value for name, value in key.items()}
 get = lambda key, **more: s3.get_object(**B, Key=key, **more)["Body"].read()
 s3.create_bucket(**B)
