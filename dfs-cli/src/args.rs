@@ -51,7 +51,7 @@ pub(crate) use principals::{
     UserVerb,
 };
 pub(crate) use scrub::{ScrubArgs, ScrubVerb};
-pub(crate) use servers::{MetaArgs, NodeVerb, ServeArgs, ServerVerb};
+pub(crate) use servers::{ConvertArgs, EvidenceArgs, MetaArgs, MetaVerb, NodeVerb, ServeArgs, ServerVerb};
 pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs, seconds};
 pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
 pub(crate) use snapshot::{CloneArgs, InventoryArgs, NamedArgs, PatienceArgs, SnapshotVerb};
@@ -495,6 +495,9 @@ pub(crate) struct InitArgs {
     /// node.toml]
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<String>,
+    /// Byzantine mode: exactly four metadata servers, of which one may lie
+    #[arg(long)]
+    pub(crate) byzantine: bool,
 }
 
 #[derive(Debug, Args)]

@@ -48,6 +48,7 @@ pub(crate) struct Members {
     pub(crate) meta: Vec<Member>,
     pub(crate) storage: Vec<Member>,
     pub(crate) keys: Vec<Member>,
+    pub(crate) is_byzantine: bool,
 }
 
 impl Members {
@@ -72,7 +73,14 @@ pub(crate) fn run(arguments: &InitArgs) -> Outcome {
         meta: parse_members(&arguments.meta)?,
         storage: parse_members(&arguments.storage)?,
         keys: parse_members(&arguments.keys)?,
+        is_byzantine: arguments.byzantine,
     };
+    if members.is_byzantine && members.meta.len() != dfs_common::wire::byzantine::MEMBERS {
+        return Err(Failure::usage(format!(
+            "--byzantine needs exactly four --meta, not {}",
+            members.meta.len()
+        )));
+    }
     addresses::check_together(members.named().map(|(name, at)| (name, at.address)))?;
     let directory = std::path::absolute(&arguments.directory)?;
     if files::is_empty(&directory).is_ok_and(|empty| !empty) {
@@ -116,7 +124,8 @@ pub(crate) fn create_members(
     let mut id = [0_u8; 16];
     getrandom::fill(&mut id).map_err(|error| anyhow!("no randomness: {error}"))?;
     let cluster = ClusterId(id);
-    let file = ClusterConfig::new(cluster, members.named().filter(|(name, _)| name.role != Role::Storage));
+    let mut file = ClusterConfig::new(cluster, members.named().filter(|(name, _)| name.role != Role::Storage));
+    file.byzantine = members.is_byzantine;
     let authority = CertificateAuthority::generate(cluster).context("certificate authority")?;
     let root = RootKey::generate().context("root key")?;
     save_authority(&authority, &root, directory)?;

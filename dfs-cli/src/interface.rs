@@ -131,6 +131,8 @@ fn configuration_keys_are_those_of_the_list() {
             keys: vec![MetaServer { id: 1, address }],
             names: [].into(),
             follow_moves: true,
+            byzantine: false,
+            confirm_reads: false,
         };
         let written = toml::Value::try_from(&config).unwrap();
         keys("", &written, &mut found);

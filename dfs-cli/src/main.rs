@@ -49,7 +49,7 @@ mod txn;
 use dfs_allocator as _;
 
 use crate::args::{Cli, DebugVerb, Verb};
-use crate::cluster::{chain, chunks, health, node, resync, scrub, servers, session, status, verify};
+use crate::cluster::{chain, chunks, health, node, resync, scrub, session, status, verify};
 use crate::failure::{Code, Failure, Outcome};
 use crate::members::credentials;
 use crate::mounting::guard;
@@ -80,7 +80,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Init(arguments) => init::run(arguments),
         Verb::Serve(arguments) => serve::any(arguments, &cli.tracing),
         Verb::Meta(arguments) => match (&arguments.verb, &arguments.serve) {
-            (Some(verb), _) => servers::run(dfs_common::Role::Meta, verb),
+            (Some(verb), _) => cluster::byzantine::run(verb),
             (None, Some(serve)) => serve::meta(serve, &cli.tracing),
             (None, None) => Err(needs_config("meta")),
         },

@@ -130,7 +130,8 @@ impl AdminClient {
         let cluster = config.cluster_id()?;
         let endpoint = bind(&mut config, &credentials, None).await?;
         let network = ClientNetwork::new(endpoint);
-        let leader = Arc::new(Leader::new(network.clone(), LeaderSearch::new(config.meta_addresses())));
+        let leader =
+            Arc::new(Leader::new(network.clone(), LeaderSearch::new(config.meta_addresses())).in_mode_of(&config));
         Ok(Self {
             network,
             leader,
@@ -260,6 +261,13 @@ impl AdminClient {
         .once();
         let what = || format!("moving meta-{server}");
         self.have_done(&request, self.deadline, &what).await
+    }
+
+    /// Freezes the metadata, so that its servers can start in the other mode: Byzantine mode if
+    /// they run Raft, and the reverse. Nothing changes until they have.
+    pub async fn convert_meta(&self) -> Result<()> {
+        let what = || "the conversion of the metadata group".to_owned();
+        self.have_done(&Update::Convert.once(), self.deadline, &what).await
     }
 
     /// Every conflict that is remembered, open or resolved, ordered by file and with the files'

@@ -7,6 +7,7 @@
 //! its level needs.
 
 mod capabilities;
+mod confirmation;
 mod delivery;
 mod members;
 mod reason;
@@ -46,6 +47,8 @@ pub(crate) struct Chunks {
     /// Changes of data that have begun, and those that have ended.
     changes: [AtomicU64; 2],
     location: RwLock<Location>,
+    /// `None`: one member's answer to a read is believed.
+    distrust: Option<Mutex<confirmation::Distrust>>,
 }
 
 struct Changing<'a>(&'a AtomicU64);
@@ -131,11 +134,20 @@ impl Chunks {
             sequence: AtomicU64::new(1),
             seen: Mutex::default(),
             at_one: Mutex::default(),
+            distrust: None,
             changes: Default::default(),
             location: RwLock::new(Location {
                 machine: dfs_net::machine::host_name(),
                 ..Location::default()
             }),
+        }
+    }
+
+    /// A second member confirms each read if the configuration says so.
+    pub(crate) fn in_mode_of(self, config: &dfs_common::config::ClusterConfig) -> Self {
+        Self {
+            distrust: (config.byzantine || config.confirm_reads).then(Mutex::default),
+            ..self
         }
     }
 
@@ -251,6 +263,7 @@ impl Chunks {
             not_before: ChunkVersion::NONE,
             session,
             snapshot: inode.snapshot(),
+            only_digest: false,
         };
         // The write level, since the write that follows needs that many members.
         self.read_from(Target::Head, write_level, request, &[], deadline).await
@@ -277,6 +290,7 @@ impl Chunks {
             not_before: ChunkVersion::NONE,
             session,
             snapshot,
+            only_digest: false,
         };
         let mut target = Target::Reader { turn };
         if level == Level::One {
@@ -316,6 +330,22 @@ impl Chunks {
         avoid: &[StorageId],
         deadline: Instant,
     ) -> Result<Found> {
+        let found = match &self.distrust {
+            Some(distrust) => Box::pin(self.read_confirmed(distrust, (target, level, read), avoid, deadline)).await?,
+            None => self.read_once(target, level, read, avoid, deadline).await?,
+        };
+        self.seen.lock().note(read.chunk, found.version);
+        Ok(found)
+    }
+
+    async fn read_once(
+        &self,
+        target: Target,
+        level: Level,
+        read: ReadRequest,
+        avoid: &[StorageId],
+        deadline: Instant,
+    ) -> Result<Found> {
         let (inode, chunk) = (read.inode, read.chunk);
         let what = || format!("read of inode {inode} chunk {}", chunk.index);
         let ask = Ask {
@@ -330,15 +360,12 @@ impl Chunks {
         };
         let answer = self.drive(&ask, &|epoch| read.in_epoch(epoch), &[]).await?;
         match answer.response {
-            StorageResponse::Read { runs, version } => {
-                self.seen.lock().note(chunk, version);
-                Ok(Found {
-                    node: answer.node,
-                    version,
-                    runs,
-                    payload: answer.payload,
-                })
-            }
+            StorageResponse::Read { runs, version } => Ok(Found {
+                node: answer.node,
+                version,
+                runs,
+                payload: answer.payload,
+            }),
             _ => Err(Reason::Mismatch("a read").into()),
         }
     }
@@ -500,6 +527,7 @@ impl Chunks {
             not_before: version,
             session,
             snapshot: inode.snapshot(),
+            only_digest: false,
         };
         match self.read_from(Target::Head, Level::One, request, &[], deadline).await {
             Ok(_) => Ok(false),
@@ -524,6 +552,7 @@ struct ReadRequest {
     not_before: ChunkVersion,
     session: SessionId,
     snapshot: Option<SnapshotSlot>,
+    only_digest: bool,
 }
 
 impl ReadRequest {
@@ -538,6 +567,7 @@ impl ReadRequest {
             not_before: self.not_before,
             session: self.session,
             snapshot: self.snapshot,
+            only_digest: self.only_digest,
         }
     }
 }

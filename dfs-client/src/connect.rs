@@ -78,7 +78,7 @@ impl Client {
         if options.config.follow_moves {
             search.forget_configured();
         }
-        let leader = Arc::new(Leader::new(network.clone(), search));
+        let leader = Arc::new(Leader::new(network.clone(), search).in_mode_of(&options.config));
         let routing = Arc::new(RoutingCache::new());
         let own = Introduction {
             label: options.label.clone(),
@@ -101,7 +101,7 @@ impl Client {
         }
         let mount = Arc::new(Mount::new(
             Arc::clone(&session),
-            Chunks::new(network.clone(), Arc::clone(&routing), Arc::clone(&session)),
+            Chunks::new(network.clone(), Arc::clone(&routing), Arc::clone(&session)).in_mode_of(&options.config),
             NonceSource::default(),
             Bounds {
                 deadline: options.deadline,

@@ -1,15 +1,20 @@
 //! Sends requests to the leader of the metadata group, until one is answered or the deadline has
 //! passed.
 
+mod quorum;
 mod reason;
 mod search;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::config::ClusterConfig;
+use dfs_common::wire::lease::{RecallQuestion, Recalls};
 use dfs_common::wire::meta::{ClusterStatus, MetaRequest, MetaResponse};
-use dfs_common::{Error, ErrorCode, MetaId, Result, RetryClass};
+use dfs_common::{Error, ErrorCode, MetaId, Result, RetryClass, Role};
+use dfs_lease::Renewal;
 use dfs_net::BoxFuture;
 use dfs_net::group::{Hedged, hedge};
 use parking_lot::Mutex;
@@ -46,6 +51,8 @@ pub(crate) struct Leader {
     /// The server that has answered as the leader last, and when.
     heard: Mutex<Option<(MetaId, Instant)>>,
     started: Instant,
+    /// In Byzantine mode it gets every request.
+    quorum: Option<Arc<quorum::Quorum>>,
 }
 
 /// An answer, and whether an earlier attempt may have taken effect without an answer.
@@ -61,6 +68,45 @@ impl Leader {
             search: Mutex::new(search),
             heard: Mutex::default(),
             started: Instant::now(),
+            quorum: None,
+        }
+    }
+
+    /// Asks all servers if the configuration says so.
+    pub(crate) fn in_mode_of(mut self, config: &ClusterConfig) -> Self {
+        let group = self
+            .network
+            .group(Role::Meta, config.meta_addresses())
+            .filter(|_| config.byzantine);
+        self.quorum = group.map(|group| Arc::new(quorum::Quorum::new(group, self.network.clone())));
+        self
+    }
+
+    /// Asks for recalls, and returns since when the answer renews the mount's rights. `wait` is how
+    /// long a server may keep a request that is not the first of a run.
+    pub(crate) async fn recalls(
+        &self,
+        question: RecallQuestion,
+        wait: Duration,
+        deadline: Instant,
+    ) -> Result<(Recalls, Renewal)> {
+        if let Some(quorum) = &self.quorum {
+            // There must be time left to go on without a server that is late.
+            return quorum
+                .recalls(&question, self.wait_within(wait * 5 / 6).as_millis() as u32, deadline)
+                .await;
+        }
+        let sent_ms = Some(self.lease_now_ms());
+        let what = || "renewal of the leases on cached attributes".to_owned();
+        match self.ask(&MetaRequest::Recalls(question), deadline, wait, &what).await? {
+            MetaResponse::Recalls(recalls) => Ok((
+                recalls,
+                Renewal {
+                    leases_ms: sent_ms,
+                    holds_ms: sent_ms,
+                },
+            )),
+            _ => Err(unexpected("a request for recalls")),
         }
     }
 
@@ -115,6 +161,29 @@ impl Leader {
     /// Like [`Leader::ask`], but tells whether an earlier attempt went unanswered. A final refusal
     /// is an answer too (`Failed`), so that this is known for it as well.
     pub(crate) fn ask_noting_repeats<'a>(
+        &'a self,
+        request: &'a MetaRequest,
+        deadline: Instant,
+        patience: Duration,
+        what: &'a (dyn Fn() -> String + Sync),
+    ) -> BoxFuture<'a, Result<Answer>> {
+        let Some(quorum) = &self.quorum else {
+            return self.ask_leader(request, deadline, patience, what);
+        };
+        Box::pin(async move {
+            let agreed = quorum
+                .ask(request, deadline)
+                .await
+                .map_err(|error| error.context(what()));
+            let agreed = agreed.inspect_err(|error| tracing::warn!("{error}"))?;
+            Ok(Answer {
+                response: agreed.response,
+                repeated: agreed.repeated,
+            })
+        })
+    }
+
+    fn ask_leader<'a>(
         &'a self,
         request: &'a MetaRequest,
         deadline: Instant,
@@ -211,7 +280,11 @@ impl Leader {
     pub(crate) async fn tell(&self, request: &MetaRequest, deadline: Instant) -> Result<()> {
         let server = self.search.lock().current().ok_or(Reason::NoServer)?;
         let time = deadline.saturating_duration_since(Instant::now());
-        match self.network.meta(server, request, time).await? {
+        let response = match &self.quorum {
+            Some(quorum) => quorum.tell_one(request, time).await,
+            None => self.network.meta(server, request, time).await?,
+        };
+        match response {
             MetaResponse::NotLeader { .. } => Err(Reason::NotLeader(name(server.0)).into()),
             MetaResponse::Failed(error) => Err(error),
             _ => Ok(()),

@@ -20,7 +20,12 @@ pub async fn moved_servers(config: &ClusterConfig, credentials: &Credentials) ->
     let endpoint = bind(&mut config.clone(), credentials, None).await?;
     let group =
         GroupLeader::new(endpoint.clone(), Role::Meta, config.meta_addresses()).ok_or(ErrorCode::Unreachable)?;
-    let answer = group.ask(&MetaRequest::MovedServers, Instant::now() + DEADLINE).await;
+    let (request, deadline) = (MetaRequest::MovedServers, Instant::now() + DEADLINE);
+    let answer = if config.byzantine {
+        std::sync::Arc::new(group).ask_quorum(&request, deadline).await
+    } else {
+        group.ask(&request, deadline).await
+    };
     endpoint.close().await;
     match answer? {
         MetaResponse::MovedServers(moved) => Ok(moved),

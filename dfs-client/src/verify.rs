@@ -311,6 +311,7 @@ impl Look<'_> {
             not_before: ChunkVersion::NONE,
             session: SessionId::SYSTEM,
             snapshot: self.snapshot,
+            only_digest: false,
         };
         let (response, payload) = self.admin.storage_data(self.table, node, &request).await?;
         let StorageResponse::Read { version, runs } = response else {

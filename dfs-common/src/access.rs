@@ -531,6 +531,15 @@ impl AccessKey {
         Some(capability)
     }
 
+    /// The same capability with the tag of this key.
+    #[must_use]
+    pub fn tagged(&self, user: UserId, capability: Capability) -> Capability {
+        Capability {
+            tag: self.tag(user, &capability),
+            ..capability
+        }
+    }
+
     /// Whether a server made this capability for that user. It may be of an earlier epoch.
     #[must_use]
     pub fn made(&self, user: UserId, capability: &Capability) -> bool {

@@ -37,6 +37,10 @@ pub struct ClusterConfig {
     pub names: BTreeMap<NodeName, String>,
     /// Servers and mounts write the addresses of servers that have moved into this file.
     pub follow_moves: bool,
+    /// The metadata group has four servers, of which one may lie. Every process asks all of them.
+    pub byzantine: bool,
+    /// A second member of the chain confirms each read, as it always does in Byzantine mode.
+    pub confirm_reads: bool,
 }
 
 /// A library that computes AES-256-GCM. Both seal to the same bytes, so each process can have its
@@ -181,6 +185,8 @@ impl ClusterConfig {
             keys: Vec::new(),
             names: BTreeMap::new(),
             follow_moves: false,
+            byzantine: false,
+            confirm_reads: false,
         };
         for (name, at) in servers {
             config.add_server(name, at);

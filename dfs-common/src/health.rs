@@ -76,6 +76,8 @@ codes! {
     BackupOld = "BACKUP_OLD",
     StandbyBehind = "STANDBY_BEHIND",
     GatewayDown = "GATEWAY_DOWN",
+    MetaBanned = "META_BANNED",
+    NodeOutvoted = "NODE_OUTVOTED",
 }
 
 impl fmt::Display for HealthCode {

@@ -126,6 +126,19 @@ bugs! {
         OvertakenSent = "appends are sent although another mount has extended the file";
         PlaceCheckedOnce = "an append in progress is not checked again when its lease expires";
     }
+    /// Bugs in Byzantine mode.
+    BYZANTINE {
+        QuorumOfTwo = "two votes of four are a quorum";
+        VoteForgotten = "a restarted replica forgets its votes";
+        WipedVotes = "a replica that has lost its disk votes at once";
+        TwoAnswersTrusted = "a client believes two equal answers";
+        OneEndorsement = "a command needs only the primary's endorsement";
+        EndorsementReused = "an endorsement counts again after its command was decided";
+        TimeUnchecked = "the time of a proposal is not checked";
+        DecisionUnproven = "one server's word is enough for a decision";
+        SignatureUnchecked = "signatures are not checked";
+        CensorshipIgnored = "a primary may leave a command out forever";
+    }
 }
 
 #[cfg(feature = "planted")]

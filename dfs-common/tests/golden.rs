@@ -145,6 +145,7 @@ fn messages_encode_to_their_golden_bytes() {
             not_before: version,
             session: SessionId(7),
             snapshot: None,
+            only_digest: false,
         },
     );
     golden.message(

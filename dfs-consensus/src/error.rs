@@ -86,6 +86,8 @@ pub(super) enum Refusal {
     NotDurable(LogError),
     #[error("this server's disk: {0}")]
     NoRoom(#[source] std::io::Error),
+    #[error("meta-{0} is banned, or is not in this group; see: dfs health detail")]
+    Banned(MetaId),
     #[error("meta-{from} sent a consensus message of unknown kind {kind}")]
     UnknownKind { from: MetaId, kind: u8 },
 }
@@ -97,6 +99,7 @@ impl Reason for Refusal {
                 ErrorCode::Unreachable
             }
             Self::Stalled(_) => ErrorCode::Overloaded,
+            Self::Banned(_) => ErrorCode::Unauthorized,
             Self::NotDurable(_) => ErrorCode::Poisoned,
             Self::NoRoom(_) => ErrorCode::NoSpace,
             Self::UnknownKind { .. } => ErrorCode::BadMessage,
@@ -111,6 +114,8 @@ pub enum ConsensusError {
     NotLeader { leader: Option<MetaId> },
     #[error("no quorum of metadata servers answered within {0} ms")]
     Timeout(u64),
+    #[error("the other metadata servers have not come to the same command; try again")]
+    Unendorsed,
     #[error("too many commands wait for the log; try again")]
     Overloaded,
     #[error("a command of {0} bytes is over the limit of {max}", max = MAX_COMMAND_SIZE_BYTES)]
@@ -157,7 +162,7 @@ impl ConsensusError {
         match self {
             Self::NotLeader { .. } => ErrorCode::NotLeader,
             Self::Timeout(_) => ErrorCode::Timeout,
-            Self::Overloaded => ErrorCode::Overloaded,
+            Self::Overloaded | Self::Unendorsed => ErrorCode::Overloaded,
             Self::TooBig(_) => ErrorCode::ArgumentTooBig,
             Self::Stopped(_) => ErrorCode::Poisoned,
             Self::StateAhead { .. } | Self::StateUnreadable(_) | Self::Gap { .. } | Self::Log(_) => ErrorCode::Corrupt,

@@ -17,8 +17,10 @@
     )
 )]
 
+mod byzantine;
 pub mod clocks;
 mod confirm;
+mod conversion;
 #[cfg(test)]
 mod decoders;
 mod directory;
@@ -49,6 +51,8 @@ mod state_machine;
 mod tests;
 mod types;
 
+pub use byzantine::{ByzantineConsensus, Conviction};
+pub use conversion::{Mode, found_from_state};
 pub use engine::{Consensus, ConsensusStatus, Leadership, SelfReport, ServiceReport};
 pub use error::{ConsensusError, LogError};
 pub use network::{Transport, is_bulk};

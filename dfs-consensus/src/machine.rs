@@ -13,7 +13,7 @@ use openraft::{AnyError, EntryPayload, OptionalSend, StorageIOError};
 
 use super::error::{ConsensusError, LogError};
 use super::log::Log;
-use super::snapshot::{SnapshotError, Snapshots};
+use super::snapshot::Snapshots;
 use super::state_machine::StateMachine;
 use super::types::{Entry, LogId, OutcomeBatch, Position, SnapshotMeta, StorageError, StoredMembership, TypeConfig};
 
@@ -38,7 +38,7 @@ const INLINE_BYTES: usize = 1 << 10;
 pub(crate) static LAST_APPLY: parking_lot::Mutex<Option<(Instant, Duration)>> = parking_lot::Mutex::new(None);
 
 /// Runs blocking work so that it does not hold up other tasks.
-fn blocking<R>(work: impl FnOnce() -> R) -> R {
+pub(crate) fn blocking<R>(work: impl FnOnce() -> R) -> R {
     match tokio::runtime::Handle::try_current().map(|handle| handle.runtime_flavor()) {
         Ok(tokio::runtime::RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),
@@ -90,10 +90,7 @@ impl MachineStore {
                 return Err(ConsensusError::Gap { from: next, to: first });
             };
             tracing::info!(snapshot = %meta, "the applied state is rebuilt from a snapshot");
-            snapshots.import(&path, &meta, &*machine).map_err(|error| match error {
-                SnapshotError::Log(error) => ConsensusError::Log(error),
-                SnapshotError::Machine(error) => ConsensusError::Machine(error),
-            })?;
+            snapshots.import(&path, &meta, &*machine)?;
             position = read_position(&*machine)?;
         }
         Ok(Self {

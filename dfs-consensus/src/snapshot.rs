@@ -11,6 +11,7 @@
 //! found sound, and the log is purged only up to such a file. A server that is too far behind
 //! receives the same bytes and checks them in the same way.
 
+use crate::state_machine::RowSink;
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
@@ -65,6 +66,26 @@ impl SnapshotError {
             cause = error.source();
         }
         false
+    }
+}
+
+impl From<SnapshotError> for crate::error::ConsensusError {
+    fn from(error: SnapshotError) -> Self {
+        match error {
+            SnapshotError::Log(error) => Self::Log(error),
+            SnapshotError::Machine(error) => Self::Machine(error),
+        }
+    }
+}
+
+/// What a snapshot is made of. See [`StateMachine::export`].
+pub(super) trait Exported {
+    fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError>;
+}
+
+impl<M: StateMachine + ?Sized> Exported for M {
+    fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
+        StateMachine::export(self, sink)
     }
 }
 
@@ -505,7 +526,7 @@ impl Snapshots {
     /// Exports the state into a new snapshot. Blocks until it is finished; the state machine
     /// decides how far commands are applied meanwhile. If the disk has no room, removes the
     /// incomplete file and starts again when there is some.
-    pub(super) fn build(&self, machine: &dyn StateMachine) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
+    pub(super) fn build(&self, machine: &(impl Exported + ?Sized)) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
         loop {
             let path = self.temporary_path("build");
             let built = self.build_in(&path, machine);
@@ -526,7 +547,11 @@ impl Snapshots {
         }
     }
 
-    fn build_in(&self, path: &Path, machine: &dyn StateMachine) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
+    fn build_in(
+        &self,
+        path: &Path,
+        machine: &(impl Exported + ?Sized),
+    ) -> Result<(SnapshotMeta, PathBuf), SnapshotError> {
         let started = std::time::Instant::now();
         let head = Head {
             cluster: self.cluster,
@@ -577,6 +602,18 @@ impl Snapshots {
             std::fs::remove_file(old).map_err(LogError::io("removing", old))?;
         }
         Ok(path)
+    }
+
+    /// A hash of the plain rows, which is the same on all servers.
+    pub(super) fn digest(&self, path: &Path) -> Result<[u8; 32], LogError> {
+        let mut reader = FrameReader::open(path, self.cluster, self.sealer.clone())?;
+        let mut hasher = blake3::Hasher::new();
+        while let Some((key, value)) = reader.row()? {
+            for part in [key, value] {
+                hasher.update(&(part.len() as u64).to_le_bytes()).update(&part);
+            }
+        }
+        Ok(hasher.finalize().into())
     }
 
     /// Replaces the state with the snapshot in `path`.

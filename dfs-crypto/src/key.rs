@@ -197,6 +197,13 @@ impl MetaKey {
         RecordSealer::new(library, &Zeroizing::new(blake3::derive_key(RECORD_CONTEXT, &self.0)))
     }
 
+    /// What servers in Byzantine mode derive the secrets of commands from, so that all get the
+    /// same.
+    #[must_use]
+    pub fn seed(&self) -> Zeroizing<[u8; 32]> {
+        blake3::derive_key("dfs 2026-12 secrets of commands", &self.0).into()
+    }
+
     /// Hashes names for row keys.
     #[must_use]
     pub fn name_hasher(&self) -> NameHasher {

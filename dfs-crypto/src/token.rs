@@ -113,6 +113,14 @@ impl Signer {
         Ok(Zeroizing::new(key.to_pkcs8().map_err(failed)?.as_ref().to_vec()))
     }
 
+    /// Like [`Signer::generate`], for servers that must all make the same key.
+    pub fn from_seed(seed: &[u8; 32]) -> Result<Zeroizing<Vec<u8>>> {
+        let key = Ed25519KeyPair::from_seed_unchecked(seed).map_err(|_| CryptoError::Seal)?;
+        Ok(Zeroizing::new(
+            key.to_pkcs8().map_err(|_| CryptoError::Seal)?.as_ref().to_vec(),
+        ))
+    }
+
     pub fn load(pkcs8: &[u8]) -> Result<Self> {
         let key = Ed25519KeyPair::from_pkcs8(pkcs8).map_err(|_| CryptoError::Seal)?;
         Ok(Self {

@@ -142,6 +142,7 @@ impl KeyService {
             address: None,
             user: None,
             names: self.reporter.names(),
+            byzantine: self.metadata.is_byzantine,
         }
     }
 }

@@ -373,6 +373,7 @@ impl KeyService {
             members: taken.members.iter().map(certify).collect::<Result<_>>()?,
             servers: servers.map(|(name, counted)| (name, counted.host_port())).collect(),
             keys,
+            byzantine: self.metadata.is_byzantine,
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Calls to the metadata leader.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::keys::{Announcement, KekRange, KeyEvent, KeyOfFile, KeyServerAnswer, KeyServerRequest};
@@ -15,15 +16,23 @@ use crate::error::KeyError;
 const DEADLINE: Duration = Duration::from_secs(6);
 
 #[derive(Debug)]
-pub(crate) struct Metadata(pub(crate) GroupLeader);
+pub(crate) struct Metadata {
+    pub(crate) group: Arc<GroupLeader>,
+    pub(crate) is_byzantine: bool,
+}
 
 impl Metadata {
+    async fn call(&self, request: &MetaRequest) -> Result<MetaResponse> {
+        let deadline = Instant::now() + DEADLINE;
+        if self.is_byzantine {
+            self.group.ask_quorum(request, deadline).await
+        } else {
+            self.group.ask(request, deadline).await
+        }
+    }
+
     pub(crate) async fn ask(&self, request: KeyServerRequest) -> Result<KeyServerAnswer> {
-        match self
-            .0
-            .ask(&MetaRequest::Keys(request), Instant::now() + DEADLINE)
-            .await?
-        {
+        match self.call(&MetaRequest::Keys(request)).await? {
             MetaResponse::Keys(answer) => Ok(answer),
             _ => Err(KeyError::Unexpected.into()),
         }
@@ -35,10 +44,7 @@ impl Metadata {
             id,
             what: Update::RecordKeyEvent { asker, event },
         });
-        self.0
-            .ask::<MetaResponse>(&request, Instant::now() + DEADLINE)
-            .await
-            .map(drop)
+        self.call(&request).await.map(drop)
     }
 
     pub(crate) async fn ranges(&self) -> Result<BTreeMap<VolumeId, KekRange>> {

@@ -82,7 +82,7 @@ impl KeyService {
                 .chain(validity.names.clone())
                 .collect(),
         );
-        self.metadata.0.hear(&validity.meta);
+        self.metadata.group.hear(&validity.meta);
         let replaced = validity.revoked.iter().filter(|(name, _)| name.role == Role::Keys);
         self.reporter
             .replaced

@@ -112,7 +112,10 @@ impl KeyServer {
             masters,
             recipient: Recipient::generate()?,
             peers,
-            metadata: Metadata(metadata.ok_or(KeyError::NotMember(name))?),
+            metadata: Metadata {
+                group: Arc::new(metadata.ok_or(KeyError::NotMember(name))?),
+                is_byzantine: config.byzantine,
+            },
             ring: Keyring::of_member(config)?,
             progress: Mutex::default(),
             candidate: Mutex::default(),

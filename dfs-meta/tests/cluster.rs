@@ -76,6 +76,8 @@ impl Cluster {
             keys: Vec::new(),
             follow_moves: false,
             names: [].into(),
+            byzantine: false,
+            confirm_reads: false,
         };
         for id in 1..=3 {
             let own = directory.path().join(format!("meta-{id}.credentials"));

@@ -246,6 +246,10 @@ singles! {
         RecentPanics = "dfs_recent_panics", None, Gauge, ALL, "Bugs in dfs that the process met within the last hour.";
 
         Leads = "dfs_metadata_leads", None, Gauge, META, "1 if this server leads the metadata group.";
+        BannedServers = "dfs_metadata_banned_servers", None, Gauge, META,
+            "Metadata servers that have contradicted themselves, and have not been replaced.";
+        OutvotedNodes = "dfs_outvoted_nodes", None, Gauge, META,
+            "Storage nodes whose answer to a read two others have contradicted in the last hour.";
         KnowsLeader = "dfs_metadata_knows_leader", None, Gauge, META, "1 if this server knows a leader.";
         Term = "dfs_metadata_term", None, Gauge, META, "Number of the present term. Each election raises it.";
         UnappliedEntries = "dfs_metadata_unapplied_entries", None, Gauge, META,

@@ -145,6 +145,27 @@ impl GroupLeader {
             .map_or_else(|answer| answer, |_| Err(NoLeader(name).into()))
     }
 
+    /// One call to the server at this position.
+    pub(crate) async fn call_at<A: Redirect>(
+        &self,
+        at: usize,
+        request: &(impl Serialize + Sync),
+        payload: &[bytes::Bytes],
+        time: Duration,
+    ) -> Result<A> {
+        let (id, address) = self.servers.lock().get(at).ok_or(ErrorCode::Unreachable)?.target();
+        let peer = self.endpoint.peer(NodeName::new(self.role, id.0), address);
+        let answer = peer.call(Lane::Control, request, payload, time).await;
+        let (answer, _) = answer.inspect_err(|error| {
+            // Several calls may fail together. Only the first one switches to the next address.
+            let server = &mut self.servers.lock()[at];
+            if server.target().1 == address && !matches!(error, NetError::Remote(_)) {
+                server.failed();
+            }
+        })?;
+        Ok(answer)
+    }
+
     /// Sends `request` until the leader answers. It may arrive several times.
     ///
     /// # Errors

@@ -24,6 +24,7 @@ pub mod machine;
 pub mod names;
 mod pacing;
 pub mod peer;
+pub mod quorum;
 mod refusals;
 mod renewal;
 mod server;

@@ -77,6 +77,8 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::NodeMaintenance
         | C::NodeUnheard
         | C::MetaDown
+        | C::MetaBanned
+        | C::NodeOutvoted
         | C::DiskSlow
         | C::ResyncsPaused
         | C::NotReported

@@ -536,6 +536,26 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "Start it again, or read its log. A gateway that stays away is forgotten after ten minutes.",
         ],
     ),
+    entry(
+        HealthCode::MetaBanned,
+        Health::Degraded,
+        "A metadata server has contradicted itself",
+        [
+            "In Byzantine mode, it has signed two proposals or votes for one step. Somebody has its key, two processes run with its credentials, or its data directory was put back to an older copy.",
+            "The others ignore it. All three of them are needed now, so the group tolerates no further fault.",
+            "Look at the proof with `dfs meta evidence`. Stop the machine, find the cause, and give its place to another with `dfs meta replace`.",
+        ],
+    ),
+    entry(
+        HealthCode::NodeOutvoted,
+        Health::Degraded,
+        "A storage node has returned wrong blocks",
+        [
+            "Twice in a row, it answered a read with old or missing blocks, while two other members of the chain agreed.",
+            "The reader got the right bytes. The node's copies cannot be relied on.",
+            "Copy its chains to other nodes with `dfs node drain`, and examine the machine. The finding ends an hour after the last report.",
+        ],
+    ),
 ];
 
 /// docs/HEALTH.md

@@ -26,6 +26,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.disk(id, node);
     }
     found.locked_out(status);
+    found.liars(status);
     found.machines(status);
     found.key_service(status);
     found.certificates(status);
@@ -84,6 +85,35 @@ impl Findings {
                 &subject,
                 format!("{name} runs, and is locked out: {reason}"),
                 format!("its data is intact; give {name} a valid certificate and the cluster's version of dfs"),
+            );
+        }
+    }
+
+    /// Servers that have lied. A banned one counts as down, whether it runs or not.
+    fn liars(&mut self, status: &ClusterStatus) {
+        for ban in &status.banned {
+            let name = NodeName::from(ban.server).to_string();
+            self.0.retain(|it| {
+                it.subject != name || !matches!(it.code, HealthCode::MetaDown | HealthCode::NodeLockedOut)
+            });
+            self.add(
+                HealthCode::MetaBanned,
+                &name,
+                format!("{name} has signed two statements that contradict each other, and is banned"),
+                format!("see the proof: dfs meta evidence; then: dfs meta replace DIR {name} HOST:PORT"),
+            );
+        }
+        for report in &status.outvoted {
+            let (name, chunk, reader) = (
+                NodeName::from(report.what.node).to_string(),
+                report.what.chunk,
+                report.reader,
+            );
+            self.add(
+                HealthCode::NodeOutvoted,
+                &name,
+                format!("{name} gave {reader} other blocks of chunk {chunk} than the rest of its chain has"),
+                format!("copy its chains to other nodes: dfs node drain {name}"),
             );
         }
     }

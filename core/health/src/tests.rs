@@ -80,6 +80,9 @@ fn healthy() -> ClusterStatus {
         late_feeds: std::collections::BTreeMap::new(),
         slow_links: Vec::new(),
         gateways: Vec::new(),
+        byzantine: false,
+        banned: Vec::new(),
+        outvoted: Vec::new(),
     }
 }
 
@@ -200,6 +203,22 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
             },
             seconds: 90_000,
             is_complete: true,
+        }),
+        HealthCode::MetaBanned => status.banned.push(dfs_common::wire::byzantine::Ban {
+            server: dfs_common::MetaId(2),
+            issue: dfs_common::CertificateIssue(0),
+            proof: Vec::new(),
+        }),
+        HealthCode::NodeOutvoted => status.outvoted.push(dfs_common::wire::byzantine::OutvotedReport {
+            what: dfs_common::wire::byzantine::Outvoted {
+                node: dfs_common::StorageId(2),
+                chunk: dfs_common::ChunkId {
+                    data: dfs_common::DataId::numbered(7),
+                    index: dfs_common::ChunkIndex(0),
+                },
+            },
+            reader: "client-1".parse().unwrap(),
+            at: dfs_common::Timestamp::default(),
         }),
         HealthCode::GatewayDown => status.gateways.push(dfs_common::wire::gateway::GatewayStatus {
             name: whose,

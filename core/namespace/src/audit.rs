@@ -269,6 +269,18 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             let detail = format!("meta-{server} to {}, issue {}", place.address, place.issue);
             ("move-meta", None, detail)
         }
+        CommandKind::Ban(ban) if *outcome == Outcome::Administered(Ok(())) => {
+            let proof = ban
+                .proof
+                .iter()
+                .fold(String::new(), |text, byte| text + &format!("{byte:02x}"));
+            (
+                "ban-meta",
+                None,
+                format!("meta-{}, issue {}, proof {proof}", ban.server, ban.issue),
+            )
+        }
+        CommandKind::Convert => ("convert-meta", None, String::new()),
         CommandKind::MoveKeys { server, place } => {
             let detail = format!("keys-{server} to {}, issue {}", place.address, place.issue);
             ("move-keys", None, detail)

@@ -232,6 +232,12 @@ pub enum CommandKind {
         token: TokenId,
     },
     SetRate(Limited, Option<Rate>),
+    /// Like `Cluster`, but only if the routing table still has this version.
+    ClusterAt(dfs_common::RoutingVersion, Vec<ClusterEvent>),
+    /// Three servers have checked the proof.
+    Ban(dfs_common::wire::byzantine::Ban),
+    /// No later command takes effect until the servers have started in the other mode.
+    Convert,
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.
@@ -342,4 +348,6 @@ pub enum Outcome {
     Revoked(SessionId),
     Snapshots(Result<Vec<Snapshot>, Error>),
     Base(Result<(BaseId, BaseAge), Error>),
+    /// The command was not carried out, because the group is being converted.
+    Frozen,
 }

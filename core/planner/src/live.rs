@@ -183,7 +183,12 @@ fn load(node: &Known, measured: Option<Share>) -> (Share, LoadSource) {
 
 fn meta_server(status: &ClusterStatus, id: MetaId, server: &MetaStatus) -> Known {
     let mut signs = Vec::new();
-    if !server.alive {
+    if status.banned.iter().any(|ban| ban.server == id) {
+        signs.push((
+            FailureClass::Byzantine,
+            "has contradicted itself, and is banned".to_owned(),
+        ));
+    } else if !server.alive {
         signs.push((FailureClass::Crash, "does not answer".to_owned()));
     }
     if server.room.is_some_and(|room| room.is_low()) {
@@ -208,6 +213,9 @@ fn storage_node(status: &ClusterStatus, id: StorageId, node: &StorageStatus) -> 
     if node.damage.lost + node.damage.open > 0 {
         let count = node.damage.lost + node.damage.open;
         signs.push((FailureClass::Byzantine, format!("{count} chunks are damaged")));
+    }
+    if status.outvoted.iter().any(|report| report.what.node == id) {
+        signs.push((FailureClass::Byzantine, "was outvoted in a read".to_owned()));
     }
     if let Some(fault) = &node.fault {
         signs.push((FailureClass::Crash, format!("has a fault: {fault}")));

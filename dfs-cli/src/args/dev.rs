@@ -28,6 +28,9 @@ pub(crate) enum DevVerb {
         /// buckets
         #[arg(long)]
         gateway: bool,
+        /// Byzantine mode for a new cluster: four metadata servers, of which one may lie
+        #[arg(long, conflicts_with = "meta")]
+        byzantine: bool,
     },
     /// List the processes of the cluster
     Ps {

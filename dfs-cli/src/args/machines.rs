@@ -47,8 +47,11 @@ pub(crate) struct BootstrapArgs {
     #[command(flatten)]
     pub(crate) machine: MachineArgs,
     /// How many more machines can join with the token, which lasts a day
-    #[arg(long, value_name = "NUMBER", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    #[arg(long, value_name = "NUMBER", default_value_t = 2, default_value_if("byzantine", "true", "3"), value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub(crate) count: u16,
+    /// Byzantine mode: four metadata servers, of which one may lie
+    #[arg(long)]
+    pub(crate) byzantine: bool,
 }
 
 #[derive(Debug, Args)]

@@ -106,9 +106,60 @@ pub(crate) enum NodeVerb {
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct MetaArgs {
     #[command(subcommand)]
-    pub(crate) verb: Option<ServerVerb>,
+    pub(crate) verb: Option<MetaVerb>,
     #[command(flatten)]
     pub(crate) serve: Option<ServeArgs>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MetaVerb {
+    #[command(flatten)]
+    Server(ServerVerb),
+    /// Change between Raft and Byzantine mode; nothing can be written until all processes have
+    /// restarted
+    Convert(ConvertArgs),
+    /// Check the proofs against banned servers, and show what they have signed
+    Evidence(EvidenceArgs),
+    /// Wait until a server is banned, then replace it and run in its place
+    Spare {
+        /// The directory that `dfs init` made
+        directory: PathBuf,
+        /// Address where the others reach this machine
+        #[arg(value_name = "HOST:PORT")]
+        address: String,
+        /// Data directory of the server; `{}` becomes the server's name [default: as before]
+        #[arg(long, value_name = "DIR")]
+        data: Option<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("mode").args(["byzantine", "raft"]).required(true))]
+pub(crate) struct ConvertArgs {
+    /// The directory that `dfs init` made
+    pub(crate) directory: PathBuf,
+    /// Change to Byzantine mode, with this as the fourth server
+    #[arg(long, value_name = "ID=HOST:PORT")]
+    pub(crate) byzantine: Option<String>,
+    /// Change to Raft, without this server, such as meta-4
+    #[arg(long, value_name = "NAME")]
+    pub(crate) raft: Option<String>,
+    /// Data directory of the fourth server; `{}` becomes its name [default: data beside its
+    /// node.toml]
+    #[arg(long, value_name = "DIR", conflicts_with = "raft")]
+    pub(crate) data: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct EvidenceArgs {
+    /// Check this proof from the audit trail, and ask no server
+    #[arg(long, value_name = "HEX")]
+    pub(crate) proof: Option<String>,
+    /// The certificate of the cluster's authority [default: that in the cluster's credentials]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) authority: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) show: ShowArgs,
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,7 +1,9 @@
 //! Commands that show and administer servers, storage nodes, chains and sessions.
 
+pub(crate) mod byzantine;
 pub(crate) mod chain;
 pub(crate) mod chunks;
+mod conversion;
 pub(crate) mod health;
 pub(crate) mod node;
 pub(crate) mod resync;

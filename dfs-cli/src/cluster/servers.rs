@@ -35,7 +35,7 @@ pub(crate) fn run(role: Role, verb: &ServerVerb) -> Outcome {
     }
 }
 
-fn server(role: Role, name: &str) -> Outcome<NodeName> {
+pub(super) fn server(role: Role, name: &str) -> Outcome<NodeName> {
     let kind = if role == Role::Meta { "metadata" } else { "key" };
     let found = name.parse().ok().filter(|name: &NodeName| name.role == role);
     found.ok_or_else(|| {
@@ -45,7 +45,7 @@ fn server(role: Role, name: &str) -> Outcome<NodeName> {
     })
 }
 
-fn resolve(address: &str) -> Outcome<HostPort> {
+pub(super) fn resolve(address: &str) -> Outcome<HostPort> {
     let wrong = |why| Failure::usage(format!("{address:?} is not HOST:PORT, such as 10.0.0.1:7100: {why}"));
     addresses::parse(address).map_err(wrong)
 }
@@ -99,7 +99,7 @@ async fn move_to(name: NodeName, address: HostPort, cluster: &ClusterArgs) -> Ou
     Ok(Code::Ok)
 }
 
-async fn replace(directory: &Path, name: NodeName, address: HostPort, data: Option<&str>) -> Outcome {
+pub(super) async fn replace(directory: &Path, name: NodeName, address: HostPort, data: Option<&str>) -> Outcome {
     let directory = std::path::absolute(directory)?;
     let file = directory.join(CLUSTER_FILE);
     let loaded = config::read(&file)?;

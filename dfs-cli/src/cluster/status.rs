@@ -505,6 +505,9 @@ pub(crate) mod tests {
             late_feeds: std::collections::BTreeMap::new(),
             slow_links: Vec::new(),
             gateways: Vec::new(),
+            byzantine: false,
+            banned: Vec::new(),
+            outvoted: Vec::new(),
         }
     }
 

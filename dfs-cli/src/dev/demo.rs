@@ -16,6 +16,7 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use super::layout::DevCluster;
+use super::twin::{self, Twin};
 use crate::args::Format;
 use crate::config;
 use crate::failure::{Code, Failure, Outcome};
@@ -59,6 +60,9 @@ struct Timeline {
     writes: u64,
     /// Writes that failed, or that were acknowledged and read back differently.
     wrong: u64,
+    /// What a server that has lied has signed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evidence: Option<String>,
 }
 
 pub(super) fn run(cluster: &DevCluster, format: Format) -> Outcome {
@@ -76,6 +80,10 @@ pub(super) fn run(cluster: &DevCluster, format: Format) -> Outcome {
         for case in CASES {
             let played = stop.run_until_cancelled(play(cluster, &client, case)).await;
             timelines.push(played.ok_or_else(|| Failure::new("interrupted; dfs dev up starts what is down"))??);
+        }
+        if client.status().await?.byzantine {
+            let played = stop.run_until_cancelled(equivocate(cluster, &client)).await;
+            timelines.push(played.ok_or_else(|| Failure::new("interrupted; see: dfs health detail"))??);
         }
         client.close().await;
         Outcome::Ok(timelines)
@@ -142,19 +150,11 @@ async fn play(
     };
     let found = victim.and_then(|victim| Some((victim, cluster.process(&victim.to_string())?)));
     let (victim, process) = found.ok_or_else(|| Failure::new("a server is not running; see: dfs dev ps"))?;
-    let (file, writing) = (
-        tempfile::Builder::new()
-            .prefix(".dfs-demo")
-            .tempfile_in(cluster.mount_point()?)?,
-        CancellationToken::new(),
-    );
-    let (path, stop, writing) = (file.path().to_owned(), writing.clone(), writing.drop_guard());
-    let writer = tokio::task::spawn_blocking(move || write(&path, &stop));
-    tokio::time::sleep(SETTLE).await;
+    let load = Load::start(cluster).await?;
 
     let (paused, begun) = (Continue(process), Instant::now());
     process.signal(signal);
-    let has_new_leader = |status: &ClusterStatus| status.term > before.term;
+    let has_new_leader = |status: &ClusterStatus| status.leader.is_some_and(|leader| NodeName::from(leader) != victim);
     let is_out = |status: &ClusterStatus| match role {
         Role::Meta => has_new_leader(status),
         _ => status
@@ -173,16 +173,10 @@ async fn play(
     let restarted_ms = begun.elapsed().as_millis() as u64;
     drop(paused);
     if signal == Signal::KILL {
-        let mut start = tokio::process::Command::new(std::env::current_exe()?);
-        start
-            .args(["dev", "start", &victim.to_string(), "--data"])
-            .arg(cluster.directory())
-            .output()
-            .await?;
+        start(cluster, victim).await?;
     }
     let [recovered_ms] = until(client, begun, [&is_healthy]).await?;
-    drop(writing);
-    let (writes, wrong, longest) = writer.await??;
+    let (writes, wrong, longest) = load.end().await?;
     let (node, downtime_ms) = (victim.to_string(), longest.as_millis() as u64);
     Ok(Timeline {
         class,
@@ -195,7 +189,119 @@ async fn play(
         downtime_ms,
         writes,
         wrong,
+        evidence: None,
     })
+}
+
+async fn start(cluster: &DevCluster, name: NodeName) -> Outcome<()> {
+    twin::dfs(&[
+        "dev".as_ref(),
+        "start".as_ref(),
+        name.to_string().as_ref(),
+        "--data".as_ref(),
+        cluster.directory().as_ref(),
+    ])
+    .await
+}
+
+/// The primary gets a twin, and one of the others is told that it is there.
+async fn equivocate(cluster: &DevCluster, client: &AdminClient) -> Outcome<Timeline> {
+    until(client, Instant::now(), [&is_healthy]).await?;
+    let load = Load::start(cluster).await?;
+    let is_banned = |status: &ClusterStatus| !status.banned.is_empty();
+    // Only the primary's twin proposes anything, and the primary may change meanwhile.
+    let (twin, begun, times) = loop {
+        let primary = client
+            .status()
+            .await?
+            .leader
+            .ok_or_else(|| Failure::new("there is no primary; see: dfs health detail"))?;
+        let twin = Twin::start(cluster, primary.into()).await?;
+        let begun = Instant::now();
+        start(cluster, twin.witness).await?;
+        let is_replaced =
+            |status: &ClusterStatus| is_banned(status) && status.leader.is_some_and(|leader| leader != primary);
+        if let Ok(times) = tokio::time::timeout(5 * SETTLE, until(client, begun, [&is_banned, &is_replaced])).await {
+            break (twin, begun, times?);
+        }
+        let witness = twin.end(cluster, twin::Original::Stays)?;
+        start(cluster, witness).await?;
+    };
+    let authority = config::read(&cluster.cluster_file())?.credentials()?.ca()?;
+    let found = client
+        .status()
+        .await?
+        .banned
+        .pop()
+        .and_then(|ban| dfs_consensus::Conviction::check(&authority, &ban.proof));
+    let evidence = found.map(|it| {
+        format!(
+            "{} for {} and for {} at height {}, round {}",
+            it.phase, it.blocks[0], it.blocks[1], it.height, it.round
+        )
+    });
+
+    tokio::time::sleep(SETTLE).await;
+    let victim = twin.name;
+    twin.end(cluster, twin::Original::IsKilled)?;
+    let address = super::ports::free(1, &[])?
+        .pop()
+        .ok_or_else(|| Failure::new("no free port"))?
+        .to_string();
+    twin::dfs(&[
+        "meta".as_ref(),
+        "replace".as_ref(),
+        cluster.directory().as_ref(),
+        victim.to_string().as_ref(),
+        address.as_ref(),
+    ])
+    .await?;
+    start(cluster, victim).await?;
+    let restarted_ms = begun.elapsed().as_millis() as u64;
+    let [recovered_ms] = until(client, begun, [&is_healthy]).await?;
+    let ((writes, wrong, longest), [detected_ms, promoted_ms]) = (load.end().await?, times);
+    Ok(Timeline {
+        class: "byzantine",
+        node: victim.to_string(),
+        detected_ms,
+        isolated_ms: detected_ms,
+        promoted_ms,
+        restarted_ms,
+        recovered_ms,
+        downtime_ms: longest.as_millis() as u64,
+        writes,
+        wrong,
+        evidence,
+    })
+}
+
+/// A program that writes to the mount.
+struct Load {
+    writer: tokio::task::JoinHandle<io::Result<(u64, u64, Duration)>>,
+    writing: tokio_util::sync::DropGuard,
+    _file: tempfile::NamedTempFile,
+}
+
+impl Load {
+    async fn start(cluster: &DevCluster) -> Outcome<Self> {
+        let file = tempfile::Builder::new()
+            .prefix(".dfs-demo")
+            .tempfile_in(cluster.mount_point()?)?;
+        let (path, stop) = (file.path().to_owned(), CancellationToken::new());
+        let writing = stop.clone().drop_guard();
+        let writer = tokio::task::spawn_blocking(move || write(&path, &stop));
+        tokio::time::sleep(SETTLE).await;
+        Ok(Self {
+            writer,
+            writing,
+            _file: file,
+        })
+    }
+
+    async fn end(self) -> Outcome<(u64, u64, Duration)> {
+        drop(self.writing);
+        Ok(self.writer.await??)
+    }
 }
 
 /// Appends and syncs records until `stop`, then reads them back. Returns their number, how many are
@@ -261,7 +367,12 @@ fn print(timelines: &[Timeline]) {
         );
     }
     table.print();
-    output::line("byzantine: not played, because the metadata group does not tolerate a server that lies");
+    match timelines.iter().find_map(|it| Some((&it.node, it.evidence.as_ref()?))) {
+        Some((node, evidence)) => output::line(&format!(
+            "byzantine: two processes ran as {node}, and signed a {evidence}. It was replaced."
+        )),
+        None => output::line("byzantine: not played, because this cluster runs Raft; see: dfs dev up --byzantine"),
+    }
     output::line(
         "Times are since the failure, as the status showed them every 10 ms. A crash is SIGKILL, and an omission SIGSTOP.",
     );

@@ -14,6 +14,7 @@ pub(crate) mod known;
 mod layout;
 pub(crate) mod ports;
 mod targets;
+mod twin;
 mod up;
 
 use std::path::PathBuf;
@@ -40,6 +41,7 @@ pub(crate) fn run(verb: &DevVerb) -> Outcome {
             storage,
             keys,
             gateway,
+            byzantine,
         } => {
             let (meta, storage, keys) = (*meta, *storage, *keys);
             up::run(
@@ -50,6 +52,7 @@ pub(crate) fn run(verb: &DevVerb) -> Outcome {
                     storage,
                     keys,
                     has_gateway: *gateway,
+                    is_byzantine: *byzantine,
                 },
             )
         }

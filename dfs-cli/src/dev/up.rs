@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use dfs_client::Client;
+use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::wire::namespace::{Caller, SetAttributes};
 use dfs_common::{InodeId, Role};
@@ -53,6 +54,7 @@ pub(super) struct Counts {
     pub(super) storage: Option<u32>,
     pub(super) keys: Option<u32>,
     pub(super) has_gateway: bool,
+    pub(super) is_byzantine: bool,
 }
 
 pub(super) fn run(mount_point: &Path, data: Option<PathBuf>, counts: Counts) -> Outcome {
@@ -137,6 +139,12 @@ fn check_not_running(cluster: &DevCluster) -> Outcome<()> {
 }
 
 fn check_counts(cluster: &DevCluster, counts: Counts) -> Outcome<()> {
+    if counts.is_byzantine && !config::read(&cluster.cluster_file())?.config.byzantine {
+        return Err(Failure::usage(format!(
+            "the cluster in {} is not in Byzantine mode; choose another --data, or see: dfs meta convert --help",
+            cluster.directory().display()
+        )));
+    }
     for (role, wanted) in [
         (Role::Meta, counts.meta),
         (Role::Storage, counts.storage),
@@ -193,7 +201,8 @@ fn check_port(node: &DevNode) -> Outcome<()> {
 }
 
 fn create(directory: &Path, counts: Counts) -> Outcome<()> {
-    let counts = [counts.meta, counts.storage, counts.keys].map(|count| count.unwrap_or(DEFAULT_COUNT));
+    let (is_byzantine, meta) = (counts.is_byzantine, counts.is_byzantine.then_some(MEMBERS as u32));
+    let counts = [meta.or(counts.meta), counts.storage, counts.keys].map(|count| count.unwrap_or(DEFAULT_COUNT));
     let addresses = ports::free(counts.iter().sum::<u32>() as usize, &[]).context("no free port on 127.0.0.1")?;
     let mut addresses = addresses.into_iter();
     let [meta, storage, keys] = counts.map(|count| {
@@ -207,7 +216,17 @@ fn create(directory: &Path, counts: Counts) -> Outcome<()> {
     });
     // `cluster.toml` is written last. The next `up` would refuse a directory without it, so remove
     // an incomplete one. The directory was empty or missing before.
-    init::create(directory, &Members { meta, storage, keys }, None).inspect_err(|_| {
+    init::create(
+        directory,
+        &Members {
+            meta,
+            storage,
+            keys,
+            is_byzantine,
+        },
+        None,
+    )
+    .inspect_err(|_| {
         let _ = fs::remove_dir_all(directory);
     })?;
     Ok(())

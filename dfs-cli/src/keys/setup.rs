@@ -20,7 +20,10 @@ pub(super) fn run(directory: &Path, servers: &[String], data: Option<&str>) -> O
     }
     let servers: Vec<_> = cluster.servers().chain(init::named(Role::Keys, &members)).collect();
     crate::addresses::check_together(servers.iter().map(|(name, at)| (*name, at.address)))?;
-    let cluster = ClusterConfig::new(cluster.cluster_id()?, servers);
+    let cluster = ClusterConfig {
+        byzantine: cluster.byzantine,
+        ..ClusterConfig::new(cluster.cluster_id()?, servers)
+    };
     let ring = Keyring::from(&init::root_key(directory)?);
     let table = |server: &init::Member| format!("\n[[keys]]\nid = {}\naddress = \"{}\"\n", server.id, server.address);
     let tables: String = members.iter().map(table).collect();

@@ -51,7 +51,7 @@ pub(crate) fn bootstrap(arguments: &BootstrapArgs) -> Outcome {
     // No server starts before that file exists, so until then there is nothing to keep.
     if !file.exists() {
         let setup = Setup::new(&arguments.machine, &home, SocketAddr::from(ANYWHERE), attempt)?;
-        let members = members(&setup)?;
+        let members = members(&setup, arguments)?;
         files::replace(&unfinished, "")?;
         let mut cluster = init::create_members(&home.directory, &members, &|cluster, name, at| {
             setup.node_file(&home, cluster, name, at.address.port())
@@ -89,13 +89,14 @@ pub(crate) fn bootstrap(arguments: &BootstrapArgs) -> Outcome {
     Ok(Code::Ok)
 }
 
-fn members(setup: &Setup) -> Outcome<Members> {
+fn members(setup: &Setup, arguments: &BootstrapArgs) -> Outcome<Members> {
     let member = |(id, port)| Member {
         id,
         address: setup.address.with_port(port),
     };
     let group = |role| -> Outcome<Vec<Member>> {
-        let ports = setup.port(role)..setup.port(role) + GROUP_SIZE;
+        let size = GROUP_SIZE + u16::from(role == Role::Meta && arguments.byzantine);
+        let ports = setup.port(role)..setup.port(role) + size;
         ports.clone().try_for_each(|port| setup.check_port(port))?;
         Ok((1..).zip(ports).map(member).collect())
     };
@@ -103,5 +104,6 @@ fn members(setup: &Setup) -> Outcome<Members> {
         meta: group(Role::Meta)?,
         storage: (1..).zip(setup.disks.keys().copied()).map(member).collect(),
         keys: group(Role::Keys)?,
+        is_byzantine: arguments.byzantine,
     })
 }

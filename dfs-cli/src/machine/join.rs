@@ -136,7 +136,7 @@ impl Installer<'_> {
             let applicant = applicants.get(&name.role).context("a role is unknown")?;
             let credentials = applicant.admitted(self.admission.authority.clone(), certificate.clone())?;
             let mut cluster = ClusterConfig::new(credentials.cluster(), self.admission.servers.clone());
-            cluster.follow_moves = true;
+            (cluster.follow_moves, cluster.byzantine) = (true, self.admission.byzantine);
             let port = match name.role {
                 Role::Admin | Role::Client => {
                     self.install_tools(&credentials, &cluster)?;

@@ -179,7 +179,8 @@ impl Entrance {
             .iter()
             .map(|(id, &address)| (NodeName::new(Role::Keys, id.0), address));
         let named = |(name, address)| (name, HostPort::new(address, admission.names.get(&name).cloned()));
-        let config = ClusterConfig::new(credentials.cluster(), meta.chain(keys).map(named));
+        let mut config = ClusterConfig::new(credentials.cluster(), meta.chain(keys).map(named));
+        config.byzantine = admission.byzantine;
         Ok((credentials, config))
     }
 }

@@ -11,7 +11,7 @@ use crate::output::Table;
 pub(crate) fn rule(failure: FailureClass) -> String {
     match failure {
         FailureClass::Byzantine => {
-            "pre-prepare, prepare, commit, reply; the one that lies is voted out and replaced; a new primary within 1 s (not in dfs yet)"
+            "pre-prepare, prepare, commit, reply; the one that lies is voted out and replaced; a new primary within 1 s (dfs: Byzantine mode)"
                 .to_owned()
         }
         FailureClass::Crash => format!(
@@ -39,8 +39,8 @@ pub(crate) struct Advice {
 const fn advice(failure: FailureClass) -> (&'static str, &'static str) {
     match failure {
         FailureClass::Byzantine => (
-            "Run 4 replicas, of which 3 must agree. dfs has no such metadata group yet; it finds false data on storage \
-             nodes by its seals. Then take the node out:",
+            "Run 4 replicas, of which 3 must agree. For metadata servers, that is Byzantine mode: dfs meta convert. \
+             False data on a storage node shows by its seals, or when others outvote it. Then take the node out:",
             "dfs node drain NAME",
         ),
         FailureClass::Crash => (

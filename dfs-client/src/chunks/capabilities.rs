@@ -25,8 +25,11 @@ impl Chunks {
             && mutate.chunk.data == DataId::numbered(ask.inode.0)
             && let Some(reserved) = self.session.reserved_capability(ask.inode, deadline).await
         {
-            all.push(reserved);
-            if reserved.covers(mutate.chunk.data) && mutate.cut <= reserved.cut {
+            all = reserved;
+            if all
+                .iter()
+                .all(|it| it.covers(mutate.chunk.data) && mutate.cut <= it.cut)
+            {
                 return Ok(all);
             }
         }

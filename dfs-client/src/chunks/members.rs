@@ -20,6 +20,8 @@ pub(super) enum Target {
     Reader {
         turn: usize,
     },
+    /// For a read that confirms another.
+    Member(StorageId),
 }
 
 /// What a request needs besides its content.
@@ -63,7 +65,7 @@ pub(super) fn members(table: &RoutingTable, ask: &Ask<'_>) -> Result<(Epoch, Vec
     })?;
     let needed = match ask.target {
         Target::Head => ask.level.min_in_sync(),
-        Target::Reader { .. } => ask.level.min_for_read(),
+        Target::Reader { .. } | Target::Member(_) => ask.level.min_for_read(),
     };
     let serving = chain.serving().count();
     if serving < needed {
@@ -79,7 +81,7 @@ pub(super) fn members(table: &RoutingTable, ask: &Ask<'_>) -> Result<(Epoch, Vec
     let count = match (ask.target, ask.level) {
         (Target::Head, _) | (Target::Reader { .. }, Level::All) => 1,
         (Target::Reader { .. }, Level::Quorum) => chain.quorum_readers().count(),
-        (Target::Reader { .. }, Level::One) => serving,
+        (Target::Reader { .. }, Level::One) | (Target::Member(_), _) => serving,
     };
     let able: Vec<Member> = chain
         .serving()
@@ -88,6 +90,10 @@ pub(super) fn members(table: &RoutingTable, ask: &Ask<'_>) -> Result<(Epoch, Vec
         .collect();
     match ask.target {
         Target::Head => Ok((chain.epoch, able)),
+        Target::Member(node) => Ok((
+            chain.epoch,
+            able.into_iter().filter(|member| member.0 == node).collect(),
+        )),
         Target::Reader { turn } => {
             let count = able.len().max(1);
             let mut order: Vec<_> = (0..able.len()).map(|i| able[(i + turn) % count]).collect();

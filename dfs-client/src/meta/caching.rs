@@ -11,7 +11,6 @@ use std::time::Duration;
 use dfs_common::planted::{self, Bug};
 use dfs_common::snapshot::may_list_snapshots;
 use dfs_common::wire::lease::{RecallQuestion, Recalls};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{Attributes, ListedName, NamespaceAnswer, NamespaceOp, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, Place, Result, SessionId, ValidName};
 use dfs_lease::{Changed, NamespaceCache, RunHeard, Stamp};
@@ -24,7 +23,6 @@ use super::held::Target;
 use super::name_cache::NameCache;
 
 use super::session::Session;
-use crate::leader::unexpected;
 
 /// How long one request for recalls waits at the leader. Well below the lease that its answer
 /// renews.
@@ -214,7 +212,6 @@ impl Session {
     }
 
     async fn ask_for_recalls<B: Buffers>(self: &Arc<Self>, buffers: &Arc<B>) -> Result<()> {
-        let sent_ms = self.now_ms();
         let session = self.id();
         let (run, done) = self.leases.inner.lock().cache.position();
         let joins = self.joins(buffers);
@@ -224,7 +221,7 @@ impl Session {
             self.leader.wait_within(RECALL_WAIT)
         };
         let holds = self.ahead.renewable();
-        let request = MetaRequest::Recalls(RecallQuestion {
+        let question = RecallQuestion {
             session,
             run,
             done,
@@ -232,12 +229,9 @@ impl Session {
             writing: joins.unwrap_or_default(),
             last_grant: self.leases.inner.lock().writes.last_grant(),
             holds,
-        });
-        let what = || "renewal of the leases on cached attributes".to_owned();
-        let deadline = Instant::now() + RECALL_WAIT + RECALL_DEADLINE;
-        let MetaResponse::Recalls(recalls) = self.leader.ask(&request, deadline, RECALL_WAIT, &what).await? else {
-            return Err(unexpected("a request for recalls"));
         };
+        let deadline = Instant::now() + RECALL_WAIT + RECALL_DEADLINE;
+        let (recalls, renewal) = self.leader.recalls(question, RECALL_WAIT, deadline).await?;
         if let Some(above) = self.leases.above.get() {
             above.recalled(&recalls.inodes);
         }
@@ -262,19 +256,12 @@ impl Session {
             return Err(ErrorCode::NotLeader.into());
         }
         self.leases.is_alone.store(recalls.alone, Ordering::Release);
-        let since_ms = if planted::is(Bug::RenewedByAnswer) {
-            self.now_ms()
-        } else {
-            sent_ms
-        };
-        if heard == RunHeard::Same {
-            self.leases.contact_ms.fetch_max(since_ms.max(1), Ordering::AcqRel);
-            self.leases.began();
-        }
-        match holds {
-            Some(_) if recalls.renews_holds => self.ahead.renew(since_ms),
-            Some(epoch) => self.ahead.stop(epoch, End::Recalled),
-            None => {}
+        self.renew(
+            renewal.leases_ms.filter(|_| heard == RunHeard::Same),
+            renewal.holds_ms.filter(|_| holds.is_some() && recalls.renews_holds),
+        );
+        if let Some(epoch) = holds.filter(|_| !recalls.renews_holds) {
+            self.ahead.stop(epoch, End::Recalled);
         }
         self.begin_returns(buffers, session, &recalls);
         self.follow_pause(buffers, session, &recalls);
@@ -295,6 +282,24 @@ impl Session {
             tokio::join!(self.all_forgotten_by_kernel(), self.report_all_opens(), reported);
         }
         Ok(())
+    }
+
+    /// Each time is when the request was sent whose answer renews those rights.
+    fn renew(&self, leases_ms: Option<u64>, holds_ms: Option<u64>) {
+        let since = |sent_ms| {
+            if planted::is(Bug::RenewedByAnswer) {
+                self.now_ms()
+            } else {
+                sent_ms
+            }
+        };
+        if let Some(since_ms) = leases_ms.map(since) {
+            self.leases.contact_ms.fetch_max(since_ms.max(1), Ordering::AcqRel);
+            self.leases.began();
+        }
+        if let Some(since_ms) = holds_ms.map(since) {
+            self.ahead.renew(since_ms);
+        }
     }
 
     /// Starts a task for each recall that needs more than a dropped cache.

@@ -104,6 +104,10 @@ pub(super) struct WrittenConfig {
     cipher_library: CipherLibrary,
     #[serde(default, skip_serializing_if = "is_default")]
     follow_moves: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    byzantine: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    confirm_reads: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     node: Option<NodeSection>,
     meta: Vec<WrittenServer>,
@@ -129,6 +133,8 @@ impl From<WrittenConfig> for ClusterConfig {
             keys: Vec::new(),
             names: BTreeMap::new(),
             follow_moves: written.follow_moves,
+            byzantine: written.byzantine,
+            confirm_reads: written.confirm_reads,
         };
         for (role, group) in [(Role::Meta, written.meta), (Role::Keys, written.keys)] {
             for server in group {
@@ -156,6 +162,8 @@ impl From<ClusterConfig> for WrittenConfig {
             credentials: config.credentials,
             cipher_library: config.cipher_library,
             follow_moves: config.follow_moves,
+            byzantine: config.byzantine,
+            confirm_reads: config.confirm_reads,
             node: config.node,
             meta,
             keys,

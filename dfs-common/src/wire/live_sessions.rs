@@ -32,19 +32,25 @@ impl LiveSessions {
         session >= self.next || self.live.contains(&session)
     }
 
-    /// A hash that distinguishes two lists (FNV-1a, 64 bits). It does not resist deliberate
-    /// collisions; both ends trust each other.
+    /// A hash that distinguishes two lists. A metadata server that lies must not be able to find
+    /// another list with the same one.
     #[must_use]
     pub fn mark(&self) -> u64 {
-        let epoch = self.access.map(|access| access.epoch.0);
-        let numbers = epoch.into_iter().chain([self.next.0, self.snapshots.revision]);
-        numbers
-            .chain(self.live.iter().map(|session| session.0))
-            .chain(self.revoked.values().map(|issue| issue.0.into()))
-            .flat_map(u64::to_le_bytes)
-            .chain(self.key_servers.values().flat_map(|at| at.to_string().into_bytes()))
-            .fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-                (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-            })
+        let epoch = self.access.map(|access| access.epoch);
+        let parts = (
+            epoch,
+            self.next,
+            self.snapshots.revision,
+            &self.live,
+            &self.revoked,
+            &self.key_servers,
+        );
+        let mut hasher = blake3::Hasher::new();
+        // Only a list that no message could carry fails to encode.
+        hasher.update(
+            &crate::codec::encode_within::<{ crate::units::MAX_ANSWER_SIZE_BYTES }, _>(&parts).unwrap_or_default(),
+        );
+        let hash = hasher.finalize();
+        u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at]))
     }
 }

@@ -71,6 +71,8 @@ pub struct MachineAdmission {
     pub servers: ServerAddresses,
     /// The contents of key files, for the members of a role.
     pub keys: Vec<(KeyFile, Envelope)>,
+    /// The metadata group is in Byzantine mode.
+    pub byzantine: bool,
 }
 
 /// A file among a server's credentials that all servers of its role share.

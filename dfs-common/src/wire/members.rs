@@ -128,6 +128,8 @@ pub struct Admission {
     pub key_servers: Addresses,
     /// The host names of metadata and key servers.
     pub names: BTreeMap<NodeName, String>,
+    /// The metadata group is in Byzantine mode.
+    pub byzantine: bool,
 }
 
 /// Where a user confirms a log-in.

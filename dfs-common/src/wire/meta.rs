@@ -222,6 +222,10 @@ pub enum MetaRequest {
     Paused(Paused),
     Transaction(super::transaction::TransactionRequest),
     Gateway(super::gateway::GatewayRequest),
+    /// Hosts and administrators.
+    Outvoted(super::byzantine::Outvoted),
+    /// Between metadata servers in Byzantine mode: background work that the sender suggests.
+    Chore(#[serde(with = "crate::codec::in_bulk")] Vec<u8>),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -486,6 +490,8 @@ pub struct HeartbeatAnswer {
     pub sessions: Option<LiveSessions>,
     /// The group's time, by which certificates expire.
     pub time: Timestamp,
+    /// In Byzantine mode, the key with which this server alone tags capabilities.
+    pub own_key: Option<crate::AccessKey>,
 }
 
 impl Update {

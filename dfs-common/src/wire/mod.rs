@@ -11,6 +11,7 @@ mod attributes;
 pub mod audit;
 mod awaited;
 pub mod backup;
+pub mod byzantine;
 pub mod callback;
 mod change;
 pub mod clones;
@@ -33,6 +34,7 @@ pub mod meta;
 pub mod namespace;
 pub mod observe;
 mod once;
+pub mod read_digest;
 mod reads;
 pub mod routing;
 pub mod snapshots;
@@ -51,7 +53,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 33;
+pub const PROTOCOL_VERSION: u32 = 34;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

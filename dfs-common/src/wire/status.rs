@@ -92,6 +92,12 @@ pub struct ClusterStatus {
     pub slow_links: Vec<(NodeName, Link)>,
     /// Those that have reported to this leader.
     pub gateways: Vec<super::gateway::GatewayStatus>,
+    /// The metadata group is in Byzantine mode, and `leader` is its primary.
+    pub byzantine: bool,
+    /// Banned metadata servers that have not been replaced yet.
+    pub banned: Vec<super::byzantine::Ban>,
+    /// Storage nodes that a reader has outvoted lately.
+    pub outvoted: Vec<super::byzantine::OutvotedReport>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

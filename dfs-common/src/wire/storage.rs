@@ -112,6 +112,8 @@ pub enum StorageRequest {
         session: SessionId,
         /// Reads the blocks as they were at this snapshot.
         snapshot: Option<SnapshotSlot>,
+        /// The payload of the answer is only the digest of the blocks, which confirms another read.
+        only_digest: bool,
     },
     /// Makes everything that this chain has acknowledged durable on as many replicas as the level
     /// requires. The caller's writes were acknowledged from epoch `since` on, at level `written` or

@@ -110,6 +110,8 @@ pub enum Update {
     // Administrators.
     /// `None` removes the override.
     SetRate(super::gateway::Limited, Option<super::gateway::Rate>),
+    /// Administrators. Freezes the state, so that the servers can start in the other mode.
+    Convert,
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

@@ -19,12 +19,14 @@ use super::audit::witness::Witness;
 use super::clock::Clock;
 use super::cluster::reports::Reports;
 use super::grants::leases::Caching;
+use super::grants::lock_queue::LockQueue;
 use super::grants::silences::Silences;
 use super::owner::{Nodes, Owner};
 use super::shared::{Applied, LongReads, Shared, StorageCaller};
 use super::tasks;
 use super::tasks::access::Access;
 use super::tasks::audit::{Checkpoints, RecordOpens, Refusals};
+use super::tasks::bans::Bans;
 use super::tasks::deaths::Deaths;
 use super::tasks::expire::Expire;
 use super::tasks::health::WatchHealth;
@@ -47,6 +49,8 @@ pub(super) struct Parts {
     pub(super) witness: Option<Arc<Witness>>,
     pub(super) key_reports: KeyReports,
     pub(super) credentials: Option<std::path::PathBuf>,
+    pub(super) routes: Arc<super::cluster::routes::Routes>,
+    pub(super) byzantine: Option<Arc<super::byzantine::Byzantine>>,
 }
 
 /// Starts the background tasks and returns what requests need.
@@ -62,13 +66,20 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         long_reads: parts.long_reads,
         routing: parts.routing,
         usage: usage_seen,
-        routes: super::cluster::routes::Routes::default(),
+        routes: parts.routes,
+        purges: Mutex::default(),
+        outvoted: Mutex::default(),
         credentials: parts.credentials,
         caching: Caching::new(),
         snapshot_turn: tokio::sync::Mutex::new(()),
         silences: Silences::default(),
         lock_waits: Mutex::default(),
-        lock_queue: Mutex::default(),
+        lock_queue: Mutex::new(if parts.byzantine.is_some() {
+            LockQueue::by_number()
+        } else {
+            LockQueue::default()
+        }),
+        byzantine: parts.byzantine,
         transactions: Mutex::default(),
         locks_freed: tokio::sync::Notify::new(),
         gateways: Mutex::default(),
@@ -92,6 +103,9 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
     tasks::spawn(tasks, Refusals, &shared, shutdown);
     tasks::spawn(tasks, RecordOpens, &shared, shutdown);
     tasks::spawn(tasks, Checkpoints, &shared, shutdown);
+    if shared.byzantine.is_some() {
+        tasks::spawn(tasks, Bans, &shared, shutdown);
+    }
     if nodes == Nodes::Supervised {
         tasks::spawn(tasks, Deaths, &shared, shutdown);
         tasks::spawn(tasks, Grow, &shared, shutdown);

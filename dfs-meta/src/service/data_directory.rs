@@ -14,7 +14,8 @@ use super::error::StartError;
 const CURRENT: Format<'_> = Format {
     oldest: 14,
     upgrades: &[
-        // 15 to 22 only add commands and rows, which an older program must not meet.
+        // 15 to 23 only add commands and rows, which an older program must not meet.
+        &[],
         &[],
         &[],
         &[],
@@ -52,8 +53,12 @@ impl DataDirectory {
     }
 
     /// Log, votes and snapshots.
-    pub(super) fn consensus(&self) -> PathBuf {
-        self.0.path().join("raft")
+    pub(super) fn consensus(&self, mode: dfs_consensus::Mode) -> PathBuf {
+        self.0.path().join(if mode == dfs_consensus::Mode::Raft {
+            "raft"
+        } else {
+            "byzantine"
+        })
     }
 
     /// The certificate issues that are required of metadata servers, so that replaced machines are

@@ -164,6 +164,8 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::FileEvents { query, token, wait_ms } => {
             events::read(shared, (peer, token.as_deref()), query, (wait(wait_ms), time)).await
         }
+        MetaRequest::Chore(bytes) => super::tasks::seconding::answer(shared, &bytes),
+        MetaRequest::Outvoted(what) => chains::outvoted(shared, peer, what),
         MetaRequest::Feeds => events::feeds(shared).await,
         MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
         MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,

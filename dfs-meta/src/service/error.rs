@@ -57,6 +57,10 @@ pub enum StartError {
         "the credentials do not fit: they are those of {name}, the configuration is for {wanted}; give those of {wanted}"
     )]
     OtherNode { name: NodeName, wanted: NodeName },
+    #[error("{} is of the other mode, and this server has not seen the group's conversion: put `byzantine` in its node.toml back as it was. If the others are converted, empty its data directory instead", .0.display())]
+    OtherMode(PathBuf),
+    #[error("the configuration does not fit: Byzantine mode needs four metadata servers under [[meta]], not {0}")]
+    NotFour(usize),
     #[error("cannot use the network: {}", .0.detail)]
     Network(#[source] Error),
     #[error("cannot open the applied state: {}", .0.detail)]
@@ -81,7 +85,7 @@ impl Reason for StartError {
             Self::InUse { .. } => ErrorCode::Busy,
             Self::Format { source, .. } => source.code(),
             Self::Foreign { .. } | Self::OtherCluster { .. } => ErrorCode::Incompatible,
-            Self::NotMember(_) => ErrorCode::InvalidArgument,
+            Self::NotMember(_) | Self::OtherMode(_) | Self::NotFour(_) => ErrorCode::InvalidArgument,
             Self::OtherRole(_) | Self::OtherNode { .. } => ErrorCode::Unauthorized,
             Self::Config(e) | Self::Credentials(e) | Self::Network(e) | Self::State(e) => e.code,
             Self::Consensus(_) => ErrorCode::Corrupt,

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::clock::Clock;
 use super::shared::Applied;
-use dfs_consensus::{MachineError, Replaced, RowSink, RowSource, StateMachine};
+use dfs_consensus::{MachineError, Mode, Replaced, RowSink, RowSource, StateMachine};
 use dfs_namespace::command::Command;
 
 #[derive(Debug)]
@@ -18,23 +18,28 @@ pub(super) struct Observed {
     state: Arc<Applied>,
     clock: Arc<Clock>,
     members: BTreeMap<MetaId, SocketAddr>,
+    mode: Mode,
     replaced: Replaced,
     routing: watch::Sender<Arc<RoutingTable>>,
+    /// It gets every table, so that all servers describe a change with the same bytes.
+    pub(super) routes: Arc<super::cluster::routes::Routes>,
 }
 
 impl Observed {
     pub(super) fn new(
         state: Arc<Applied>,
         clock: Arc<Clock>,
-        members: BTreeMap<MetaId, SocketAddr>,
+        (mode, members): (Mode, BTreeMap<MetaId, SocketAddr>),
         replaced: Replaced,
     ) -> Self {
         let observed = Self {
             state,
             clock,
             members,
+            mode,
             replaced,
             routing: watch::Sender::new(Arc::default()),
+            routes: Arc::default(),
         };
         observed.publish();
         observed
@@ -60,7 +65,17 @@ impl Observed {
         table
             .meta
             .extend(moved.into_iter().map(|(id, place)| (id, place.address)));
-        self.routing.send_replace(Arc::new(table));
+        let table = Arc::new(table);
+        if self.mode == Mode::Raft {
+            self.routes.note(&table);
+        } else {
+            // Configurations may have different addresses for one server, and answers must be
+            // equal.
+            let mut common = table.as_ref().clone();
+            common.meta.retain(|server, _| table.moved.contains_key(server));
+            self.routes.note(&Arc::new(common));
+        }
+        self.routing.send_replace(table);
     }
 }
 

@@ -120,6 +120,7 @@ struct Term {
     next_survey: Moment,
     next_rests: Moment,
     proposing: Option<Proposal>,
+    endorsing: super::endorsing::Endorsing,
     /// Callers whose events are in the proposal in flight.
     waiting_replies: Vec<oneshot::Sender<Result<()>>>,
 }
@@ -176,7 +177,7 @@ impl Task for Owner {
             // leads.
             follow(&mut term, now, &shared).await;
             let table = Arc::clone(&shared.routing.borrow());
-            shared.routes.note(&table);
+
             if let Some(term) = &mut term {
                 if let Some(ask) = asked {
                     term.answer(&shared, &table, ask);
@@ -253,6 +254,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
         next_survey: now,
         next_rests: now,
         proposing: None,
+        endorsing: super::endorsing::Endorsing::default(),
         waiting_replies: Vec::new(),
     });
 }
@@ -442,6 +444,7 @@ impl Term {
             full: self.leader.leases.full(),
             sessions: self.leader.fence.heartbeat(heartbeat),
             time: shared.clock.command_time(),
+            own_key: shared.byzantine.as_ref().map(|byzantine| byzantine.own_key),
         }));
     }
 
@@ -457,6 +460,10 @@ impl Term {
                 {
                     self.leader.sessions.opened(shared.clock.now(), client, session);
                 }
+            }
+            if shared.byzantine.is_some() {
+                // Three other servers may have ended them without this one.
+                self.leader.sessions.end_unless(|session| list.admits(session));
             }
             self.leader.fence.learn(list);
             self.listed = Some(version);
@@ -534,6 +541,15 @@ impl Term {
             if is_survey_due {
                 events.extend(self.leader.weights.events(now, &table, self.leader.leases.disks()));
             }
+        }
+        if shared.byzantine.is_some() {
+            // A node that asks again finds its resync in the table.
+            for reply in self.waiting_replies.drain(..) {
+                let _ = reply.send(Err(ErrorCode::Overloaded.into()));
+            }
+            return self
+                .endorsing
+                .submit(shared, (now, table.version), events, &mut self.leader.leases);
         }
         if events.is_empty() {
             return;

@@ -73,6 +73,10 @@ pub(super) enum RequestError<'a> {
     // The metadata group or a storage node does not answer as it should.
     #[error("this metadata server does not lead")]
     NotLeader,
+    #[error("the metadata group is being converted, and changes nothing until its servers have restarted")]
+    Frozen,
+    #[error("the metadata group is {0}: {1} in this process's configuration, and start it again")]
+    OtherMode(&'static str, &'static str),
     #[error("no quorum has confirmed this leader recently; ask again")]
     Unconfirmed,
     #[error("too many requests wait for the metadata leader; try again")]
@@ -103,6 +107,8 @@ impl Reason for RequestError<'_> {
             Self::InUse | Self::Held(_) | Self::Unconfirmed | Self::TooManyWait => ErrorCode::Overloaded,
             Self::LocksUnknown { .. } => ErrorCode::LocksUnknown,
             Self::NoFault(_) => ErrorCode::Busy,
+            Self::Frozen => ErrorCode::Unreachable,
+            Self::OtherMode(..) => ErrorCode::Incompatible,
             Self::Behind { .. } => ErrorCode::Timeout,
             Self::NotLeader => ErrorCode::NotLeader,
             Self::OtherTrail(_) => ErrorCode::Corrupt,

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::config::{CipherLibrary, ClusterConfig};
+use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::MetaDamage;
 use dfs_common::{ClusterId, InodeId, MetaId, NodeName, Role};
 use dfs_crypto::{Credentials, MetaKey, NameHasher, RecordSealer};
 use dfs_metrics::Readings;
-use dfs_net::{BoxFuture, Endpoint};
+use dfs_net::{BoxFuture, Endpoint, GroupLeader};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -19,6 +20,7 @@ use tracing::{error, info, warn};
 
 use super::access::key_reports::KeyReports;
 use super::assembly::{Parts, assemble};
+use super::byzantine::Byzantine;
 use super::clock::Clock;
 use super::cluster::metrics;
 use super::data_directory::DataDirectory;
@@ -34,8 +36,8 @@ use crate::store::{SledStore, WriteBack};
 use dfs_consensus::clocks::Clocks;
 use dfs_consensus::room::Room;
 use dfs_consensus::{
-    BetweenServers, Consensus, MachineError, RaftConsensus, RaftOptions, Replaced, Seal, ServiceReport, StateMachine,
-    reset_for_rebuild,
+    BetweenServers, ByzantineConsensus, Consensus, ConsensusError, MachineError, Mode, RaftConsensus, RaftOptions,
+    Replaced, Seal, ServiceReport, StateMachine, reset_for_rebuild,
 };
 use dfs_namespace::NameHash;
 use dfs_namespace::store::StoreError;
@@ -86,7 +88,6 @@ const STOP_WAIT: Duration = Duration::from_secs(3);
 pub struct MetaServer {
     me: MetaId,
     endpoint: Endpoint,
-    engine: Arc<RaftConsensus>,
     store: Arc<MetaStore>,
     shared: Arc<Shared>,
     room: Arc<Room>,
@@ -114,7 +115,7 @@ impl MetaServer {
     /// Whether this server leads and has applied every acknowledged command.
     #[must_use]
     pub fn leads(&self) -> bool {
-        self.engine.leadership().borrow().is_self
+        self.shared.consensus.leadership().borrow().is_self
     }
 
     /// Reads what this server knows about itself and its cluster, until it is closed.
@@ -135,7 +136,7 @@ impl MetaServer {
         let failed = async {
             loop {
                 tokio::time::sleep(WATCH_EVERY).await;
-                if let Some(why) = self.engine.status().stopped {
+                if let Some(why) = self.shared.consensus.status().stopped {
                     return why;
                 }
             }
@@ -158,7 +159,7 @@ impl MetaServer {
         if tokio::time::timeout(STOP_WAIT, self.tasks.wait()).await.is_err() {
             warn!("requests were still under way at shutdown");
         }
-        self.engine.shutdown().await;
+        self.shared.consensus.shutdown().await;
         self.endpoint.close().await;
         let store = Arc::clone(&self.store);
         // The log already makes commands durable. This makes the next start quick.
@@ -181,10 +182,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
     let credentials = Credentials::load(&options.credentials).map_err(|e| StartError::Credentials(e.into()))?;
     let me = identify(&options, &credentials)?;
     let cluster = credentials.cluster();
-    let members: BTreeMap<MetaId, SocketAddr> = options.config.meta_addresses().collect();
-    if !members.contains_key(&me) {
-        return Err(StartError::NotMember(me));
-    }
+    let members = members_with(me, &options.config)?;
     let key = MetaKey::load(&options.credentials.join(META_KEY_FILE)).map_err(|e| StartError::Credentials(e.into()))?;
     let data = DataDirectory::open(&options.data, cluster, NodeName::from(me))?;
     let endpoint = Endpoint::bind(&credentials, options.listen)
@@ -209,6 +207,8 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         endpoint,
         snapshot_every: options.snapshot_every,
         damage: Mutex::default(),
+        mode: mode_of(&options.config),
+        credentials: credentials.clone(),
     };
     let engine = base.open_engine(&data).await?;
     let witness = Witness::open(&credentials, data.checkpoints()).map_err(StartError::Credentials)?;
@@ -218,7 +218,9 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
             cluster,
             me,
             clock: Arc::clone(&base.clock),
-            consensus: Arc::clone(&engine.consensus) as Arc<dyn Consensus>,
+            consensus: engine.consensus,
+            byzantine: engine.byzantine,
+            routes: Arc::clone(&engine.machine.routes),
             state: engine.state,
             long_reads: LongReads::OnOtherThreads,
             routing: engine.machine.routing(),
@@ -249,7 +251,6 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
     Ok(MetaServer {
         me,
         endpoint: base.endpoint,
-        engine: engine.consensus,
         store: engine.store,
         shared,
         room,
@@ -257,6 +258,21 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         stop,
         _data: data,
     })
+}
+
+fn members_with(me: MetaId, config: &ClusterConfig) -> Result<BTreeMap<MetaId, SocketAddr>, StartError> {
+    let members: BTreeMap<MetaId, SocketAddr> = config.meta_addresses().collect();
+    if !members.contains_key(&me) {
+        return Err(StartError::NotMember(me));
+    }
+    if config.byzantine && members.len() != MEMBERS {
+        return Err(StartError::NotFour(members.len()));
+    }
+    Ok(members)
+}
+
+const fn mode_of(config: &ClusterConfig) -> Mode {
+    if config.byzantine { Mode::Byzantine } else { Mode::Raft }
 }
 
 fn first_report(config: &ClusterConfig, credentials: &Credentials) -> ServiceReport {
@@ -313,13 +329,16 @@ struct Base {
     endpoint: Endpoint,
     snapshot_every: Option<u64>,
     damage: Mutex<Vec<MetaDamage>>,
+    mode: Mode,
+    credentials: Credentials,
 }
 
 struct Engine {
     store: Arc<MetaStore>,
     state: Arc<Applied>,
     machine: Arc<Observed>,
-    consensus: Arc<RaftConsensus>,
+    consensus: Arc<dyn Consensus>,
+    byzantine: Option<Arc<Byzantine>>,
 }
 
 impl Base {
@@ -333,7 +352,7 @@ impl Base {
             let machine = Arc::new(Observed::new(
                 Arc::clone(&state),
                 Arc::clone(&self.clock),
-                self.members.clone(),
+                (self.mode, self.members.clone()),
                 Replaced::open(data.replaced(), self.endpoint.clone(), Arc::clone(&service_report))
                     .map_err(StartError::io("read", &data.replaced()))?,
             ));
@@ -344,7 +363,7 @@ impl Base {
                 self.cluster,
                 self.me,
                 self.members.keys().copied().collect(),
-                data.consensus(),
+                data.consensus(self.mode),
                 Arc::new(Sealed(self.sealer()?)),
                 Arc::clone(&self.room),
             );
@@ -354,19 +373,23 @@ impl Base {
                 options.snapshot_every = every.max(MIN_SNAPSHOT_EVERY);
                 options.keep_behind_snapshot = options.keep_behind_snapshot.min(options.snapshot_every);
             }
-            let failure =
-                match RaftConsensus::start(options, transport, Arc::clone(&machine) as Arc<dyn StateMachine>).await {
-                    Ok(consensus) => {
-                        self.note_snapshots(&data.consensus());
-                        return Ok(Engine {
-                            store,
-                            state,
-                            machine,
-                            consensus,
-                        });
-                    }
-                    Err(e) => e,
-                };
+            super::conversion::convert(data, self.mode, &options, (&state, &*machine))?;
+            let failure = match self
+                .start_consensus(options, transport, Arc::clone(&machine) as _)
+                .await
+            {
+                Ok((consensus, byzantine)) => {
+                    self.note_snapshots(&data.consensus(self.mode));
+                    return Ok(Engine {
+                        store,
+                        state,
+                        machine,
+                        consensus,
+                        byzantine,
+                    });
+                }
+                Err(e) => e,
+            };
             let curable = failure.wants_empty_state() || failure.wants_rebuild();
             if !curable || attempt == START_ATTEMPTS {
                 return Err(StartError::Consensus(failure));
@@ -375,7 +398,7 @@ impl Base {
             if failure.wants_rebuild() {
                 warn!(error = %failure, "the log is put aside; this server fetches everything from the others");
                 self.note(format!("{failure}: put aside, and fetched from the others"));
-                reset_for_rebuild(&data.consensus()).map_err(StartError::Consensus)?;
+                reset_for_rebuild(&data.consensus(self.mode)).map_err(StartError::Consensus)?;
             } else {
                 warn!(error = %failure, "the applied state is deleted and rebuilt");
             }
@@ -383,6 +406,27 @@ impl Base {
             tokio::time::sleep(SLED_RELEASE).await;
             data.drop_state()?;
         }
+    }
+
+    async fn start_consensus(
+        &self,
+        options: RaftOptions,
+        transport: Arc<BetweenServers>,
+        machine: Arc<dyn StateMachine>,
+    ) -> Result<(Arc<dyn Consensus>, Option<Arc<Byzantine>>), ConsensusError> {
+        let servers = self.members.iter().map(|(&id, &address)| (id, address));
+        let group = GroupLeader::new(self.endpoint.clone(), Role::Meta, servers);
+        let Some(group) = group.filter(|_| self.mode == Mode::Byzantine) else {
+            return Ok((RaftConsensus::start(options, transport, machine).await?, None));
+        };
+        let engine = ByzantineConsensus::start(options, self.credentials.clone(), transport, machine).await?;
+        let byzantine = Byzantine::new(Arc::clone(&engine), group, &self.credentials, &self.key);
+        Ok((
+            engine,
+            Some(Arc::new(
+                byzantine.map_err(|error| ConsensusError::Stopped(error.into()))?,
+            )),
+        ))
     }
 
     fn note(&self, what: String) {

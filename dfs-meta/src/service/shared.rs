@@ -1,11 +1,13 @@
 //! What all requests and background tasks of this server share.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use dfs_common::wire::meta::{MetaDamage, MetaResponse, Notices};
+use dfs_common::wire::byzantine::OutvotedReport;
+use dfs_common::wire::meta::{MetaDamage, MetaResponse, Notices, UpdateId};
 use dfs_common::wire::namespace::StatFs;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
@@ -21,6 +23,7 @@ use super::audit::asker;
 use super::audit::denials::Denials;
 use super::audit::opens::Opens;
 use super::audit::witness::Witness;
+use super::byzantine::Byzantine;
 use super::clock::Clock;
 use super::cluster::reports::Reports;
 use super::grants::deadlocks::Waits;
@@ -32,6 +35,9 @@ use dfs_consensus::Consensus;
 use dfs_namespace::command::{Command, CommandKind, Outcome};
 use dfs_namespace::state::State;
 use dfs_namespace::store::Store;
+
+/// In Byzantine mode, the command of a request waits this long for two other servers.
+const ENDORSED_WITHIN: Duration = Duration::from_millis(150);
 
 /// The applied state, whichever store is below. Its methods may block on a read from the disk.
 pub(super) type Applied = State<Arc<dyn Store>>;
@@ -74,7 +80,7 @@ pub(super) struct Shared {
     /// The routing table as last applied here, with the addresses of the metadata servers.
     pub(super) routing: watch::Receiver<Arc<RoutingTable>>,
     pub(super) usage: watch::Receiver<StatFs>,
-    pub(super) routes: super::cluster::routes::Routes,
+    pub(super) routes: Arc<super::cluster::routes::Routes>,
     /// Where this server has `meta.key`.
     pub(super) credentials: Option<std::path::PathBuf>,
     pub(super) caching: Caching,
@@ -99,6 +105,11 @@ pub(super) struct Shared {
     pub(super) transactions: Mutex<super::grants::transactions::Transactions>,
     pub(super) locks_freed: tokio::sync::Notify,
     pub(super) gateways: Mutex<super::access::buckets::Gateways>,
+    /// `None`: Raft orders the commands.
+    pub(super) byzantine: Option<Arc<Byzantine>>,
+    pub(super) purges: Mutex<super::purges::Purges>,
+    /// The last report about each storage node that a reader has outvoted.
+    pub(super) outvoted: Mutex<BTreeMap<StorageId, OutvotedReport>>,
 }
 
 impl std::fmt::Debug for Shared {
@@ -141,11 +152,46 @@ impl Shared {
         let until = tokio::time::Instant::now() + deadline;
         let mut left = deadline;
         loop {
-            let outcome = codec::decode(&self.consensus.propose(codec::encode(&command)?, left).await?)?;
+            let outcome = match &self.byzantine {
+                None => self.consensus.propose(codec::encode(&command)?, left).await?,
+                // The block has the time. A client asks again if the servers have come to different
+                // commands.
+                Some(byzantine) => {
+                    let patience = if asker::asker().is_some() {
+                        ENDORSED_WITHIN
+                    } else {
+                        left
+                    };
+                    byzantine
+                        .engine
+                        .endorse(codec::encode(&command.kind)?, patience, left)
+                        .await?
+                }
+            };
+            let outcome = codec::decode(&outcome)?;
+            if outcome == Outcome::Frozen {
+                return Err(RequestError::Frozen.into());
+            }
             if !matches!(outcome, Outcome::Paused) {
                 return Ok(outcome);
             }
             left = until.duration_since(tokio::time::Instant::now());
+        }
+    }
+
+    /// In Byzantine mode, waits until the commands that this server has given up are applied or
+    /// void.
+    pub(super) async fn settle(&self) {
+        if let Some(byzantine) = &self.byzantine {
+            byzantine.engine.settle().await;
+        }
+    }
+
+    /// A secret for the command of a request.
+    pub(super) fn secret(&self, request: UpdateId) -> Result<[u8; 32]> {
+        match &self.byzantine {
+            Some(byzantine) => Ok(byzantine.secret(request)),
+            None => Ok(dfs_crypto::key::fresh_secret()?),
         }
     }
 

@@ -184,10 +184,10 @@ impl SoloService {
         let machine = Observed::new(
             Arc::clone(&state),
             Arc::clone(&clock),
-            setup.members,
+            (dfs_consensus::Mode::Raft, setup.members),
             Replaced::default(),
         );
-        let routing = machine.routing();
+        let (routing, routes) = (machine.routing(), Arc::clone(&machine.routes));
         let engine = Arc::new(SoloEngine {
             machine: Arc::new(machine),
             leadership: watch::Sender::new(leading(1)),
@@ -209,6 +209,8 @@ impl SoloService {
             storage: setup.storage,
             damage: Vec::new(),
             witness: None,
+            routes,
+            byzantine: None,
             credentials: None,
             key_reports: KeyReports::default(),
         };

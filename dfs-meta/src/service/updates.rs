@@ -66,6 +66,7 @@ pub(super) async fn answer(
         Update::SetAudit(settings) => CommandKind::SetAudit(settings),
         // It comes every second from each feed, so it is not logged.
         Update::ChangeFeed(change) => return shared.administer(by.once(CommandKind::ChangeFeed(change)), time).await,
+        Update::Convert => CommandKind::Convert,
         Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
         Update::CreateSnapshots(new, unpaused) => return snapshots::create(shared, by, new, unpaused).await,
         Update::KeepBase(request) => return clones::keep_base(shared, by, request, time).await,

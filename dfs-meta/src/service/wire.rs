@@ -8,9 +8,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use dfs_common::config::Pacing;
 use dfs_common::wire::Lane;
+use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::gateway::GatewayRequest;
 use dfs_common::wire::lease::LeasedRequest;
-use dfs_common::wire::meta::{MetaRequest, Once, Update};
+use dfs_common::wire::meta::{MetaRequest, Once, Update, UpdateId};
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
@@ -20,6 +21,7 @@ use dfs_net::{Class, Endpoint, Incoming, Outgoing, Service, Weight};
 use dfs_tasks::Span;
 
 use super::access::certificates::Gate;
+use super::request_error::RequestError;
 
 use super::audit::asker;
 use super::cluster::metrics;
@@ -96,7 +98,7 @@ impl Service for Requests {
             class,
             session: None,
             indirect_cost: CHANGE_COST * changes as u32 + PAGE_COST * directories as u32,
-            payload_bytes: 0,
+            payload_bytes: size_of::<UpdateId>(),
             answer_bytes: directories.saturating_mul(PAGE_BYTES),
             waits: matches!(
                 request,
@@ -118,6 +120,8 @@ impl Service for Requests {
         async move {
             admitted?;
             let peer = request.peer.name;
+            let copies = <[u8; 16]>::try_from(&request.payload[..]).ok().map(UpdateId);
+            check_mode(&shared, &request.request, copies)?;
             if matches!(request.request, MetaRequest::Heartbeat(_) | MetaRequest::KeepAlive(_)) && shared.leads() {
                 shared.expiring.lock().note(&request.peer, shared.clock.command_time());
             }
@@ -129,7 +133,9 @@ impl Service for Requests {
             let span = Span::child(SpanKind::Serve, class.map_or("wait", Operation::name), about);
             let timed = class.map(|class| METADATA.begin_within(class, request.deadline).of(span.trace()));
             let answer = dispatch::answer(&shared, peer, request.request, request.deadline);
-            let answer = span.around(asker::answering(peer, answer)).await;
+            let answer = span
+                .around(asker::among_copies(copies, asker::answering(peer, answer)))
+                .await;
             let error = metrics::error(&answer);
             if let Some(timed) = timed {
                 timed.end(error.map(|error| error.code));
@@ -140,6 +146,25 @@ impl Service for Requests {
                 payload: Vec::new(),
             })
         }
+    }
+}
+
+/// A process that asks one server where it must ask four would wait in vain, or believe a liar.
+fn check_mode(shared: &Shared, request: &MetaRequest, copies: Option<UpdateId>) -> Result<()> {
+    let is_for_one = matches!(
+        request,
+        MetaRequest::Consensus { .. }
+            | MetaRequest::Chore(_)
+            | MetaRequest::Damage
+            | MetaRequest::Observe(_)
+            | MetaRequest::Audit(AuditRequest::Sign { .. })
+    );
+    match (&shared.byzantine, copies) {
+        (Some(_), None) if !is_for_one => {
+            Err(RequestError::OtherMode("in Byzantine mode", "set `byzantine = true`").into())
+        }
+        (None, Some(_)) => Err(RequestError::OtherMode("not in Byzantine mode", "remove `byzantine`").into()),
+        _ => Ok(()),
     }
 }
 

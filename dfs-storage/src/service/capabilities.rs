@@ -248,6 +248,7 @@ mod tests {
             not_before: ChunkVersion::NONE,
             session: SessionId(session),
             snapshot: None,
+            only_digest: false,
         }
     }
 

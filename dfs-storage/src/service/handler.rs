@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
+use dfs_common::wire::read_digest::digest_of_blocks;
 use dfs_common::wire::storage::{FoundBy, MutateRequest, Mutation, NodeStatus, StorageRequest, StorageResponse};
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, CutEpoch, Epoch, Error, Level, MemberState, NodeName, Result, Role, RoutingTable,
@@ -202,8 +203,20 @@ pub(crate) async fn handle(
 ) -> Result<(StorageResponse, Bytes)> {
     let note = |error: &Error| node.refusals.note(peer, error);
     authorize(peer, &request).inspect_err(note)?;
+    let quorum = node.network.quorum.as_ref();
+    if let Some(quorum) = quorum.filter(|_| peer.role == Role::Meta)
+        && matches!(
+            request,
+            StorageRequest::RemoveRange { .. } | StorageRequest::Snapshots(_)
+        )
+    {
+        quorum.await_order(peer, &request, deadline).await?;
+    }
     if let Some(user) = UserId::of(peer) {
         let key = node.driver.sessions.access_key();
+        if let (Some(quorum), StorageRequest::Present(shown)) = (quorum, &mut request) {
+            *shown = quorum.vouched(key, user, shown).inspect_err(note)?;
+        }
         if let StorageRequest::Present(shown) = &request {
             node.capabilities.present(key, user, shown).inspect_err(note)?;
             return Ok((StorageResponse::Presented, Bytes::new()));
@@ -251,9 +264,14 @@ async fn answer(
     }
     if let Some(read) = Read::of(&request) {
         check_read(read.ask.blocks)?;
+        let only_digest = matches!(request, StorageRequest::Read { only_digest: true, .. });
         node.ask_member(&at, deadline, |waiter| Input::of(request, from, waiter, payload))
             .await?;
-        return finish_read(node, &at, read, deadline).await;
+        let (response, mut payload) = finish_read(node, &at, read, deadline).await?;
+        if let (true, StorageResponse::Read { runs, .. }) = (only_digest, &response) {
+            payload = Bytes::copy_from_slice(&digest_of_blocks(runs, &payload));
+        }
+        return Ok((response, payload));
     }
     let floor = node.routing().write_floor;
     match &mut request {
@@ -401,6 +419,7 @@ mod tests {
             not_before: dfs_common::ChunkVersion::NONE,
             session: dfs_common::SessionId::SYSTEM,
             snapshot: None,
+            only_digest: false,
         };
         for (role, forwards, reads) in [
             (Role::Storage, true, false),

@@ -28,6 +28,7 @@ mod node;
 mod opening;
 mod options;
 mod quic;
+mod quorum;
 mod rebuild;
 mod reconcile;
 mod refusals;

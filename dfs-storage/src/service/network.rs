@@ -41,6 +41,14 @@ pub(crate) trait Transport: Send + Sync + std::fmt::Debug {
         deadline: Duration,
     ) -> Answering<'a, MetaResponse>;
 
+    /// The metadata group, for a node that asks all its servers.
+    fn group(&self, _config: &ClusterConfig) -> Option<dfs_net::GroupLeader> {
+        None
+    }
+
+    /// Takes note of what the metadata group has answered, before the node acts on it.
+    fn hear(&self, _response: &MetaResponse) {}
+
     /// Whether another program has this server's port for TCP, so that others notice late when this
     /// process dies.
     fn is_port_taken(&self) -> bool {
@@ -93,6 +101,8 @@ pub(crate) struct NodeNetwork {
     /// Nodes that have not answered since they were called, and when that was.
     awaited: Mutex<BTreeMap<StorageId, Instant>>,
     pub(super) machine: Option<Arc<MachineReport>>,
+    /// `None`: the leader alone answers.
+    pub(super) quorum: Option<super::quorum::Quorum>,
 }
 
 impl NodeNetwork {
@@ -102,6 +112,7 @@ impl NodeNetwork {
             meta: Mutex::new(Servers::new(meta)),
             awaited: Mutex::default(),
             machine: None,
+            quorum: None,
         }
     }
 
@@ -109,6 +120,11 @@ impl NodeNetwork {
     pub(crate) fn of(transport: Arc<dyn Transport>, config: &ClusterConfig, issue: CertificateIssue) -> Self {
         let mut network = Self::new(transport, config.meta_addresses().collect());
         network.machine = Some(Arc::new(dfs_net::machine::report(config.node.as_ref(), issue)));
+        network.quorum = network
+            .transport
+            .group(config)
+            .filter(|_| config.byzantine)
+            .map(super::quorum::Quorum::new);
         if config.follow_moves {
             network.meta.get_mut().forget_configured();
         }
@@ -159,9 +175,18 @@ impl NodeNetwork {
         Ok(answer)
     }
 
+    pub(crate) async fn meta(&self, request: &MetaRequest, deadline: Duration) -> Result<MetaResponse> {
+        let response = match &self.quorum {
+            Some(quorum) => quorum.ask(request, deadline).await?,
+            None => self.ask_leader(request, deadline).await?,
+        };
+        self.transport.hear(&response);
+        Ok(response)
+    }
+
     /// Sends a request to the leader. If the leader has changed, finds the new one by hints and by
     /// trying the other servers; if it does not answer soon, asks a second server at the same time.
-    pub(crate) async fn meta(&self, request: &MetaRequest, deadline: Duration) -> Result<MetaResponse> {
+    async fn ask_leader(&self, request: &MetaRequest, deadline: Duration) -> Result<MetaResponse> {
         let attempts = async {
             let mut last = Error::from(NetworkError::NoServers);
             let servers = self.meta.lock().len();

@@ -93,19 +93,26 @@ impl Transport for QuicTransport {
             let (response, _) = peer
                 .call::<_, MetaResponse>(Lane::Control, request, &[], deadline)
                 .await?;
-            if let Some(table) = response.routing() {
-                self.endpoint.hear_reported_names(table);
-            }
-            // Before the node takes the lease in it.
-            if let MetaResponse::Heartbeat(answer) = &response {
-                self.endpoint.hear_time(answer.time);
-                if let Some(list) = &answer.sessions {
-                    self.endpoint.refuse(&list.revoked);
-                    self.endpoint.hear_key_servers(&list.key_servers);
-                }
-            }
             Ok(response)
         })
+    }
+
+    fn group(&self, config: &dfs_common::config::ClusterConfig) -> Option<dfs_net::GroupLeader> {
+        dfs_net::GroupLeader::new(self.endpoint.clone(), dfs_common::Role::Meta, config.meta_addresses())
+    }
+
+    fn hear(&self, response: &MetaResponse) {
+        if let Some(table) = response.routing() {
+            self.endpoint.hear_reported_names(table);
+        }
+        // Before the node takes the lease in it.
+        if let MetaResponse::Heartbeat(answer) = response {
+            self.endpoint.hear_time(answer.time);
+            if let Some(list) = &answer.sessions {
+                self.endpoint.refuse(&list.revoked);
+                self.endpoint.hear_key_servers(&list.key_servers);
+            }
+        }
     }
 
     fn farthest(&self) -> Option<dfs_common::timing::Link> {

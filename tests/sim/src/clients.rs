@@ -203,6 +203,7 @@ impl World {
                 not_before: self.clients[at].newest.get(&pending.chunk).copied().unwrap_or_default(),
                 session,
                 snapshot: None,
+                only_digest: false,
             },
             (Op::FileEnd { .. }, _) => StorageRequest::FileEnd {
                 chain,

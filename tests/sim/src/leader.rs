@@ -77,6 +77,7 @@ impl World {
                 full,
                 sessions: (heartbeat.sessions != sessions.mark()).then_some(sessions),
                 time: dfs_common::Timestamp::default(),
+                own_key: None,
             };
             // The process that sent the heartbeat may have ended since.
             let event = Event::Process {

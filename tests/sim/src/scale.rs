@@ -147,6 +147,7 @@ impl Cluster<'_> {
             full: self.leases.full(),
             sessions: None,
             time: Default::default(),
+            own_key: None,
         };
         self.cost.bytes_out += encode_within::<MESSAGE_MAX_BYTES, _>(&answer).unwrap().len() as u64;
         self.cost.bytes_in += sent.len() as u64;

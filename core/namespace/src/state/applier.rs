@@ -24,6 +24,8 @@ pub(super) struct Applier<'a, S: Store> {
     pub(super) snapshots: Cow<'a, Catalog>,
     pub(super) audit: &'a mut Audit,
     pub(super) cluster: ClusterId,
+    /// The group is being converted, and no command takes effect.
+    pub(super) is_frozen: bool,
 }
 
 impl<S: Store> Applier<'_, S> {

@@ -37,6 +37,7 @@ impl<S: Store> State<S> {
             snapshots: Cow::Borrowed(snapshots.as_ref()),
             audit,
             cluster: self.cluster,
+            is_frozen: super::byzantine::Conversions::read(&self.store)?.is_frozen,
         };
         let outcomes = commands
             .iter()
@@ -103,6 +104,14 @@ impl<S: Store> Applier<'_, S> {
             && let Some(outcome) = once::outcome(&self.rows, id, asker)?
         {
             return Ok(outcome);
+        }
+        if self.is_frozen {
+            let is_repeated = matches!(kind, CommandKind::Convert);
+            return Ok(if is_repeated {
+                Outcome::Administered(Ok(()))
+            } else {
+                Outcome::Frozen
+            });
         }
         let ask = (command.time, asker);
         self.rows.begin_command();
@@ -208,7 +217,11 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::PauseResyncs(true) => Ok(self.pause_resyncs()),
             CommandKind::PauseResyncs(false) => Ok(self.resume_resyncs()),
             CommandKind::SetWriteFloor(level) => Ok(self.set_write_floor(*level)),
-            CommandKind::Cluster(events) => Ok(self.change_cluster(events)),
+
+            CommandKind::ClusterAt(version, _) if *version != self.routing.version => Ok(Outcome::Done),
+            CommandKind::Cluster(events) | CommandKind::ClusterAt(_, events) => Ok(self.change_cluster(events)),
+            CommandKind::Ban(ban) => self.ban(ban),
+            CommandKind::Convert => self.convert(),
             CommandKind::Health(health) => self.note_health(health, time),
             CommandKind::Keys(command) => self.change_keys(command),
             CommandKind::Revoke(name) => self.revoke(*name),

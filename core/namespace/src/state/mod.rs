@@ -13,6 +13,7 @@ mod accounts;
 mod applier;
 mod apply;
 mod audit;
+mod byzantine;
 mod changes;
 mod cluster;
 mod conflicts;
@@ -47,6 +48,7 @@ mod volumes;
 #[cfg(test)]
 mod tests;
 
+pub use byzantine::Conversions;
 pub use conflicts::Paths;
 pub use export::{Export, Sink};
 pub use health::HealthRow;

@@ -105,6 +105,10 @@ pub const FEEDS: [u8; 2] = [b'm', 0x14];
 pub const SNAPSHOT_HEAD: [u8; 2] = [b'm', 0x15];
 pub const PROTECTION: [u8; 2] = [b'm', 0x16];
 pub const RATES: [u8; 2] = [b'm', 0x17];
+/// Metadata servers that have equivocated.
+pub const BANS: [u8; 2] = [b'm', 0x18];
+/// How often the group has changed its mode.
+pub const CONVERSIONS: [u8; 2] = [b'm', 0x19];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];

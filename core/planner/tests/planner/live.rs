@@ -68,6 +68,9 @@ fn cluster(storage: u32, machine: impl Fn(u32) -> u8) -> ClusterStatus {
         late_feeds: std::collections::BTreeMap::new(),
         slow_links: Vec::new(),
         gateways: Vec::new(),
+        byzantine: false,
+        banned: Vec::new(),
+        outvoted: Vec::new(),
     }
 }
 

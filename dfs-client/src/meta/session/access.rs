@@ -35,11 +35,12 @@ impl Session {
 
     /// A capability to write to the files that this mount will create under its holds, and perhaps
     /// to some that it has created. `None` if it does not hold this file.
-    pub(crate) async fn reserved_capability(&self, inode: InodeId, deadline: Instant) -> Option<Capability> {
+    pub(crate) async fn reserved_capability(&self, inode: InodeId, deadline: Instant) -> Option<Vec<Capability>> {
         let request = MetaRequest::ReservedCapability(self.may_grow(inode)?);
         let what = || "capability for new files".to_owned();
         match self.leader.ask(&request, deadline, Duration::ZERO, &what).await {
-            Ok(MetaResponse::Capability(capability)) => Some(capability),
+            Ok(MetaResponse::Capability(capability)) => Some(vec![capability]),
+            Ok(MetaResponse::Capabilities(copies)) => Some(copies),
             _ => None,
         }
     }
@@ -84,6 +85,18 @@ impl Session {
         let request = MetaRequest::Opens { session, inode, uid };
         let what = || format!("the audit record of an open of inode {inode}");
         self.ask_leader(&request, deadline, Duration::ZERO, &what)
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn report_outvoted(
+        &self,
+        what: dfs_common::wire::byzantine::Outvoted,
+        deadline: Instant,
+    ) -> Result<()> {
+        let doing = || "the report about a storage node".to_owned();
+        self.leader
+            .ask(&MetaRequest::Outvoted(what), deadline, Duration::ZERO, &doing)
             .await
             .map(drop)
     }

@@ -191,6 +191,8 @@ impl Cluster {
             keys: Vec::new(),
             follow_moves: false,
             names: [].into(),
+            byzantine: false,
+            confirm_reads: false,
         };
         tokio::time::sleep(Duration::from_millis(20)).await;
         Self {

@@ -250,6 +250,8 @@ pub fn options(label: String) -> ClientOptions {
         keys: Vec::new(),
         follow_moves: false,
         names: [].into(),
+        byzantine: false,
+        confirm_reads: false,
     };
     let ring = Keyring::from(&RootKey::from_bytes([3; 32]));
     ClientOptions::new(config, credentials(), ring, label)

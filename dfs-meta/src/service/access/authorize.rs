@@ -198,7 +198,14 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
         // Whether this node does the resync is checked against the chain later.
         MetaRequest::ResyncDone { .. } => ("end a resync", peer.role == Role::Storage, "storage nodes"),
         MetaRequest::Keys(_) => ("manage the keys of files", peer.role == Role::Keys, "key servers"),
-        MetaRequest::Consensus { .. } => ("take part in consensus", peer.role == Role::Meta, "metadata servers"),
+        MetaRequest::Outvoted(_) => (
+            "report a storage node",
+            matches!(peer.role, Role::Client | Role::Admin),
+            "clients and admins",
+        ),
+        MetaRequest::Consensus { .. } | MetaRequest::Chore(_) => {
+            ("take part in consensus", peer.role == Role::Meta, "metadata servers")
+        }
         _ => ("administer the cluster", peer.role == Role::Admin, "administrators"),
     }
 }

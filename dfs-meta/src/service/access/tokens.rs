@@ -108,12 +108,12 @@ async fn record(
     time: Duration,
 ) -> Result<MetaResponse> {
     let peer = by.name;
-    let id = TokenId(dfs_crypto::key::fresh_secret()?[..16].try_into().unwrap_or_default());
+    let id = TokenId(shared.secret(by.id.step(0))?[..16].try_into().unwrap_or_default());
     let signs_here = shared.state.token_key()?.is_none();
     let command = command(
         id,
         if signs_here {
-            Signer::generate()?.to_vec()
+            Signer::from_seed(&shared.secret(by.id.step(1))?)?.to_vec()
         } else {
             Vec::new()
         },

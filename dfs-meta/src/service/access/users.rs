@@ -219,10 +219,24 @@ pub(crate) async fn capability(
         None => Vec::new(),
     };
     if all.is_empty() {
-        return Ok(MetaResponse::Capability(capability));
+        return Ok(MetaResponse::Capability(own(shared, capability)));
     }
     all.push(capability);
-    Ok(MetaResponse::Capabilities(all))
+    Ok(MetaResponse::Capabilities(
+        all.into_iter().map(|it| own(shared, it)).collect(),
+    ))
+}
+
+/// In Byzantine mode each server tags a capability with its own key.
+fn own(shared: &Shared, capability: Capability) -> Capability {
+    let user = crate::service::audit::asker::asker().and_then(UserId::of);
+    shared
+        .byzantine
+        .as_ref()
+        .zip(user)
+        .map_or(capability, |(byzantine, user)| {
+            byzantine.own_key.tagged(user, capability)
+        })
 }
 
 /// Only a user who has got a hold may write to files that the group does not know yet.
@@ -230,7 +244,10 @@ pub(crate) async fn reserved_capability(shared: &Shared, hold: Hold) -> Result<M
     shared.consensus.read_barrier().await?;
     let is_writer = shared.leases(|table, _| table.is_writer(hold))? && shared.state.is_held(hold)?;
     let capability = shared.state.reserved_capability(hold.session)?.filter(|_| is_writer);
-    Ok(MetaResponse::Capability(capability.ok_or(ErrorCode::HoldLost)?))
+    Ok(MetaResponse::Capability(own(
+        shared,
+        capability.ok_or(ErrorCode::HoldLost)?,
+    )))
 }
 
 pub(crate) async fn list(shared: &Shared) -> Result<MetaResponse> {
@@ -255,7 +272,7 @@ pub(crate) async fn change(
         PrincipalChange::Add(..) => None,
         _ => Some(shared.restrict(SessionId::SYSTEM, Restriction::Everywhere).await?),
     };
-    let secret = dfs_crypto::key::fresh_secret().map_err(dfs_common::Error::from)?;
+    let secret = shared.secret(by.id)?;
     match shared
         .propose(by.once(CommandKind::ChangePrincipals { change, secret }), time)
         .await?

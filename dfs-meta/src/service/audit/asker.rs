@@ -1,10 +1,12 @@
 //! The sender of the request that a task answers, for the audit trail.
 
 use dfs_common::NodeName;
+use dfs_common::wire::meta::UpdateId;
 use dfs_namespace::command::CommandKind;
 
 tokio::task_local! {
     static ASKER: NodeName;
+    static COPIES: Option<UpdateId>;
 }
 
 /// Runs `work`, which answers a request of `peer`.
@@ -26,4 +28,14 @@ pub(crate) fn signed(command: CommandKind) -> CommandKind {
         },
         _ => command,
     }
+}
+
+/// Runs `work` for a request whose copies to all servers have this id.
+pub(crate) fn among_copies<F: Future>(id: Option<UpdateId>, work: F) -> impl Future<Output = F::Output> {
+    COPIES.scope(id, work)
+}
+
+/// An id for a request that has none in it. In Byzantine mode all servers get the same.
+pub(crate) fn request_id() -> UpdateId {
+    COPIES.try_with(|&id| id).ok().flatten().unwrap_or_else(UpdateId::fresh)
 }

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use dfs_common::conflict::{ConflictId, Divergence};
 use dfs_common::units::{BLOCK_SIZE_BYTES, DATA_OWNERS_MAX, MAX_CHUNK_SIZE_BYTES};
+use dfs_common::wire::byzantine::{Outvoted, OutvotedReport};
 use dfs_common::wire::meta::{MetaResponse, NodeAction};
 use dfs_common::{
-    ChainId, ChunkId, DataId, Epoch, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId, StorageId, layout,
+    ChainId, ChunkId, DataId, Epoch, ErrorCode, MAX_EARLIER_EPOCHS, MemberState, NodeName, Result, SessionId,
+    StorageId, layout,
 };
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
@@ -159,4 +161,26 @@ pub(crate) async fn administer(
         }
         error
     })
+}
+
+/// A reader has caught a member of a chain with wrong blocks.
+pub(crate) fn outvoted(shared: &Shared, reader: NodeName, what: Outvoted) -> Result<MetaResponse> {
+    if !shared.routing.borrow().nodes.contains_key(&what.node) {
+        return Err(ErrorCode::NotFound.into());
+    }
+    warn!(%reader, node = %what.node, chunk = %what.chunk, "a storage node has returned other blocks than the rest of its chain has");
+    let at = shared.clock.command_time();
+    shared
+        .outvoted
+        .lock()
+        .insert(what.node, OutvotedReport { what, reader, at });
+    Ok(MetaResponse::Administered)
+}
+
+/// The reports of the last hour, about nodes that are still there.
+pub(crate) fn outvoted_lately(shared: &Shared) -> Vec<OutvotedReport> {
+    const HOUR_NS: i64 = 3_600_000_000_000;
+    let (now, mut all) = (shared.clock.command_time(), shared.outvoted.lock());
+    all.retain(|node, it| now.nanos - it.at.nanos < HOUR_NS && shared.routing.borrow().nodes.contains_key(node));
+    all.values().copied().collect()
 }

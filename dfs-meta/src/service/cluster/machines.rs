@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dfs_common::wire::keys::{Envelope, PublicKey};
 use dfs_common::wire::machines::{Census, CountedServer, KeyFile, ServerAddresses};
-use dfs_common::wire::meta::{NodeAction, UpdateId};
+use dfs_common::wire::meta::NodeAction;
 use dfs_common::{ErrorCode, MetaPlace, NodeName, Result, Role, StorageId};
 use dfs_namespace::command::CommandKind;
 
@@ -97,7 +97,7 @@ pub(crate) async fn census(shared: &Arc<Shared>) -> Result<Census> {
 pub(crate) async fn succeed(shared: &Shared, asker: NodeName, to: (NodeName, MetaPlace), time: Duration) -> Result<()> {
     let by = Requester {
         name: asker,
-        id: UpdateId::fresh(),
+        id: crate::service::audit::asker::request_id(),
     };
     servers::move_server(shared, by, to, IfRunning::Replace, time)
         .await

@@ -84,7 +84,18 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
         .last_log_index
         .unwrap_or(0)
         .saturating_sub(engine.last_applied_index.unwrap_or(0));
-    readings.set(Reading::Leads, f64::from(u8::from(leadership.is_self)));
+    // In Byzantine mode every server runs the service. Only the primary exports the cluster's
+    // figures.
+    let leads = leadership.is_self && leadership.leader == Some(shared.me);
+    readings.set(Reading::Leads, f64::from(u8::from(leads)));
+    readings.set(
+        Reading::BannedServers,
+        shared.state.bans().map_or(0, |all| all.len()) as f64,
+    );
+    readings.set(
+        Reading::OutvotedNodes,
+        super::chains::outvoted_lately(shared).len() as f64,
+    );
     readings.set(Reading::KnowsLeader, f64::from(u8::from(leadership.leader.is_some())));
     readings.set(Reading::Term, leadership.term as f64);
     readings.set(Reading::UnappliedEntries, unapplied as f64);
@@ -93,7 +104,7 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
         readings.set(Reading::MetadataDiskFreeBytes, report.room.free_bytes as f64);
         readings.set(Reading::MetadataDiskReservedBytes, report.room.kept_bytes as f64);
     }
-    if leadership.is_self {
+    if leads {
         read_cluster(shared, &engine, readings);
         if let Ok(all) = shared.state.feeds(shared.clock.command_time()) {
             let behind = all.feeds.values().filter(|feed| feed.is_behind()).count();

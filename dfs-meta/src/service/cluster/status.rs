@@ -274,6 +274,9 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         keepers: keepers(shared, &soft.keepers)?,
         ports_taken,
         panicked,
+        byzantine: shared.byzantine.is_some(),
+        banned: shared.state.bans()?,
+        outvoted: super::chains::outvoted_lately(shared),
         muted: recorded.muted(shared.clock.command_time()),
         gateways: shared.gateways.lock().status(engine.leadership.term, shared.now_ms()),
     };

@@ -92,6 +92,13 @@ pub(crate) async fn note_open(shared: &Shared, open: Open) -> Result<()> {
             .volume_of(open.inode)?
             .is_some_and(|volume| recorded.contains(&volume))
     {
+        // Each server would make other batches.
+        if shared.byzantine.is_some() {
+            return shared
+                .propose(CommandKind::Opened(vec![open]), Duration::from_secs(5))
+                .await
+                .map(drop);
+        }
         return shared
             .opens
             .note(open)?

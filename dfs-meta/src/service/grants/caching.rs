@@ -145,7 +145,8 @@ impl Shared {
     /// Ends a change that may still be applied. When a later command is applied, this one has been
     /// applied or never will be.
     async fn end_after_others(&self, claim: Claim) {
-        while self.leases(|table, _| table.term() == claim.term()).unwrap_or(false) {
+        self.settle().await;
+        while self.byzantine.is_none() && self.leases(|table, _| table.term() == claim.term()).unwrap_or(false) {
             let nothing = CommandKind::Cluster(Vec::new());
             if self.propose(nothing, PROPOSE_TIME).await.is_ok() {
                 break;

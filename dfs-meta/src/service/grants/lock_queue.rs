@@ -39,9 +39,19 @@ pub(crate) struct LockQueue {
     calls: usize,
     /// The latest requests that no waiting call preceded.
     admitted: VecDeque<(SessionId, SequenceNumber)>,
+    is_by_number: bool,
 }
 
 impl LockQueue {
+    /// For servers that hear the calls in different orders, and must agree on one. Each mount
+    /// numbers its waits, so a process that locks again and again still falls behind the others.
+    pub(crate) fn by_number() -> Self {
+        Self {
+            is_by_number: true,
+            ..Self::default()
+        }
+    }
+
     /// Records that a call waits. Returns the locks for which others have waited longer.
     pub(crate) fn ask(&mut self, now: Instant, inode: InodeId, wait: WaitId, lock: FileLock) -> Vec<FileLock> {
         self.drop_silent(now, inode);
@@ -53,8 +63,10 @@ impl LockQueue {
         let is_same = |call: &Call| call.wait == wait && call.lock.owner == lock.owner;
         let place = calls.iter().position(is_same).unwrap_or_else(|| {
             self.calls += 1;
-            calls.push(Call { wait, lock, heard: now });
-            calls.len() - 1
+            let is_before = |call: &Call| !self.is_by_number || (call.wait.0, call.lock.owner) < (wait.0, lock.owner);
+            let place = calls.partition_point(is_before);
+            calls.insert(place, Call { wait, lock, heard: now });
+            place
         });
         calls[place].heard = now;
         calls[..place].iter().map(|call| call.lock).collect()

@@ -298,6 +298,17 @@ impl Sessions {
         }
     }
 
+    pub(in crate::service) fn end_unless(&mut self, lives: impl Fn(SessionId) -> bool) {
+        self.ended(
+            &self
+                .live
+                .keys()
+                .copied()
+                .filter(|&session| !lives(session))
+                .collect::<Vec<_>>(),
+        );
+    }
+
     /// Records what the clock of the session's client shows.
     pub(in crate::service) fn read_clock(&mut self, session: SessionId, clock: Timestamp, time: Timestamp) {
         if let Some(session) = self.live.get_mut(&session) {

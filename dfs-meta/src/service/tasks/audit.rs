@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::Task;
 use crate::service::audit::trail;
+use crate::service::chore::Chore;
 use crate::service::shared::{Applied, Shared};
 
 /// How long refusals gather.
@@ -41,7 +42,19 @@ impl Task for Refusals {
                 let Some((command, is_full)) = shared.denials.take() else {
                     continue;
                 };
-                if let Err(e) = shared.propose(command, PROPOSE_DEADLINE).await {
+                if shared.byzantine.is_some()
+                    && let CommandKind::Denied { denials, .. } = command
+                {
+                    // Each server has other batches, but the same refusals.
+                    for denial in denials {
+                        let (shared, denials) = (Arc::clone(&shared), vec![denial]);
+                        tokio::spawn(async move {
+                            shared
+                                .propose(CommandKind::Denied { denials, omitted: 0 }, FLOOD_PAUSE)
+                                .await
+                        });
+                    }
+                } else if let Err(e) = shared.propose(command, PROPOSE_DEADLINE).await {
                     warn!(error = %e, "refused requests are missing in the audit trail; this log has them");
                 }
                 if is_full {
@@ -104,6 +117,7 @@ async fn once(shared: &Shared, last: &mut Instant) -> Result<()> {
     if shared.leads() && last.elapsed() >= CHECKPOINT_EVERY {
         *last = Instant::now();
         if shared.blocking(Applied::audit_has_grown).await? {
+            shared.suggest(|| Chore::Checkpoint);
             shared.propose(CommandKind::Checkpoint, PROPOSE_DEADLINE).await?;
         }
     }

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 
 use super::Task;
 use crate::service::ask::Ask;
+use crate::service::chore::Chore;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
 
@@ -45,14 +46,18 @@ async fn once(shared: &Shared) -> Result<()> {
     }
     let expired: Vec<SessionId> = shared.ask(Ask::ExpiredSessions).await?;
     for sessions in expired.chunks(BATCH_MAX) {
-        info!(?sessions, "sessions end: their clients did not renew them");
-        let sessions = sessions.to_vec();
-        let command = CommandKind::EndSessions {
-            sessions: sessions.clone(),
-        };
-        shared.propose(command, PROPOSE_DEADLINE).await?;
-        shared.end_leases(&sessions);
-        shared.ask(|reply| Ask::SessionsEnded(sessions, reply)).await?;
+        shared.suggest(|| Chore::Expire(sessions.to_vec()));
+        end(shared, sessions.to_vec()).await?;
     }
     Ok(())
+}
+
+pub(super) async fn end(shared: &Shared, sessions: Vec<SessionId>) -> Result<()> {
+    info!(?sessions, "sessions end: their clients did not renew them");
+    let command = CommandKind::EndSessions {
+        sessions: sessions.clone(),
+    };
+    shared.propose(command, PROPOSE_DEADLINE).await?;
+    shared.end_leases(&sessions);
+    shared.ask(|reply| Ask::SessionsEnded(sessions, reply)).await
 }

@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Task;
+use crate::service::chore::Chore;
 use crate::service::cluster::status;
 use crate::service::shared::Shared;
 use dfs_namespace::command::{CommandKind, HealthCommand};
@@ -45,10 +46,17 @@ impl Task for WatchHealth {
 }
 
 async fn once(shared: &Arc<Shared>) -> Result<()> {
-    let problems = dfs_health::problems(&dfs_health::findings(&status::of_cluster(shared).await?));
+    let problems = problems(shared).await?;
     if shared.state.health()?.differs_from(&problems) {
+        shared.suggest(|| Chore::Findings(problems.clone()));
         let command = CommandKind::Health(HealthCommand::Observed(problems));
         shared.propose(command, PROPOSE_DEADLINE).await?;
     }
     Ok(())
+}
+
+pub(super) async fn problems(shared: &Arc<Shared>) -> Result<Vec<dfs_common::Problem>> {
+    Ok(dfs_health::problems(&dfs_health::findings(
+        &status::of_cluster(shared).await?,
+    )))
 }

@@ -2,11 +2,13 @@
 
 pub(super) mod access;
 pub(super) mod audit;
+pub(super) mod bans;
 pub(super) mod deaths;
 pub(super) mod expire;
 pub(super) mod health;
 pub(super) mod nodes;
 pub(super) mod purge;
+pub(super) mod seconding;
 pub(super) mod snapshots;
 pub(super) mod trash;
 

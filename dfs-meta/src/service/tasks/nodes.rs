@@ -87,7 +87,9 @@ async fn retire(shared: &Shared, revoked: &mut BTreeSet<StorageId>) -> Result<()
     let table = Arc::clone(&shared.routing.borrow());
     revoked.retain(|node| table.nodes.get(node).is_some_and(|info| info.is_retiring));
     let carry_out = |command| {
-        let (asker, command) = (shared.me.into(), Box::new(command));
+        // In Byzantine mode, all servers must name the same asker.
+        let first = table.meta.keys().next().copied().filter(|_| shared.byzantine.is_some());
+        let (asker, command) = (first.unwrap_or(shared.me).into(), Box::new(command));
         shared.propose(CommandKind::By { asker, command }, PROPOSE_DEADLINE)
     };
     for info in table.nodes.values().filter(|info| info.is_retiring) {

@@ -2,13 +2,13 @@
 //! only records the inode as an orphan, and this task works that list off. Every step can be
 //! repeated, so a leader that dies halfway leaves nothing behind.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{
-    ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Layout, Result, RetryClass, SessionId, VolumeId,
+    ChainId, ChunkIndex, CutEpoch, DataId, Error, ErrorCode, InodeId, Result, RetryClass, SessionId, VolumeId,
 };
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -17,7 +17,9 @@ use tracing::{debug, warn};
 
 use super::Task;
 use crate::service::ask::{Ask, Purgeable};
+use crate::service::chore::Chore;
 use crate::service::leader::Bystanders;
+use crate::service::purges::File;
 use crate::service::request_error::RequestError;
 use crate::service::shared::{Applied, Shared};
 use dfs_namespace::command::CommandKind;
@@ -47,37 +49,8 @@ const CALL_DEADLINE: Duration = Duration::from_secs(10);
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// A user's capability for a file may outlive the file by ten minutes, and storage nodes accept
-/// writes with it. So users' clusters remove the chunks of purged files once more after this time,
-/// unless the leader has changed since.
-const AGAIN_AFTER: Duration = Duration::from_mins(12);
-
-/// Batches of purged files that are remembered for that.
-const AGAIN_MAX: usize = 4_096;
-
 #[derive(Debug)]
 pub(in crate::service) struct Purge;
-
-type File = (DataId, Layout, VolumeId);
-
-/// Batches of purged files, the oldest first.
-#[derive(Debug, Default)]
-struct Purged(VecDeque<(Instant, Vec<File>)>);
-
-impl Purged {
-    fn note(&mut self, now: Instant, data_ids: &[File]) {
-        if self.0.len() >= AGAIN_MAX {
-            self.0.pop_front();
-        }
-        self.0.push_back((now, data_ids.to_vec()));
-    }
-
-    /// The oldest batch, if its time has come.
-    fn due(&self, now: Instant) -> Option<&[File]> {
-        let (purged, data_ids) = self.0.front()?;
-        (now.duration_since(*purged) >= AGAIN_AFTER).then_some(data_ids)
-    }
-}
 
 /// Moves over the orphans that follow the first [`SCAN_MAX`], since those may stay open forever.
 ///
@@ -113,10 +86,10 @@ impl Task for Purge {
 
     async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let work = async {
-            let (mut purged, mut window) = (Purged::default(), Window::default());
+            let mut window = Window::default();
             loop {
                 tokio::time::sleep(EVERY).await;
-                if let Err(e) = once(&shared, &mut purged, &mut window).await {
+                if let Err(e) = once(&shared, &mut window).await {
                     if e.code != ErrorCode::NotLeader {
                         warn!(error = %e, "chunks of unlinked files could not be removed; tried again");
                     }
@@ -187,28 +160,43 @@ async fn find_ready(shared: &Shared, window: &mut Window) -> Result<Vec<InodeId>
     Ok(ready)
 }
 
-async fn once(shared: &Arc<Shared>, purged: &mut Purged, window: &mut Window) -> Result<()> {
+async fn once(shared: &Arc<Shared>, window: &mut Window) -> Result<()> {
     if !shared.leads() {
         return Ok(());
     }
     let ready = find_ready(shared, window).await?;
-    for inodes in ready.chunks(BATCH_MAX) {
-        let files = inodes.to_vec();
-        let data_ids = shared.blocking(move |state| state.layouts_of(&files)).await?;
-        remove_everywhere(shared, &data_ids).await?;
-        debug!(inodes = inodes.len(), "unlinked files are purged");
-        let command = CommandKind::Purged {
-            inodes: inodes.to_vec(),
-        };
-        shared.propose(command, PROPOSE_DEADLINE).await?;
-        if shared.state.has_users() {
-            purged.note(Instant::now(), &data_ids);
-        }
+    shared.purges.lock().ready.clone_from(&ready);
+    for inodes in ready.chunks(BATCH_MAX).take_while(|_| shared.has_turn()) {
+        shared.suggest(|| Chore::Purge(inodes.to_vec()));
+        purge(shared, inodes).await?;
     }
+
     // One batch a round, because new orphans take up more space.
-    if let Some(data_ids) = purged.due(Instant::now()) {
-        remove_everywhere(shared, data_ids).await?;
-        purged.0.pop_front();
+    let due = shared.purges.lock().due(Instant::now()).map(<[File]>::to_vec);
+    if let Some(data_ids) = due {
+        if shared.byzantine.is_some() {
+            // A storage node waits for three servers, and the others may have forgotten the batch.
+            let shared = Arc::clone(shared);
+            tokio::spawn(async move { remove_everywhere(&shared, &data_ids).await });
+        } else {
+            remove_everywhere(shared, &data_ids).await?;
+        }
+        shared.purges.lock().done.pop_front();
+    }
+    Ok(())
+}
+
+pub(super) async fn purge(shared: &Arc<Shared>, inodes: &[InodeId]) -> Result<()> {
+    let files = inodes.to_vec();
+    let data_ids = shared.blocking(move |state| state.layouts_of(&files)).await?;
+    remove_everywhere(shared, &data_ids).await?;
+    debug!(inodes = inodes.len(), "unlinked files are purged");
+    let command = CommandKind::Purged {
+        inodes: inodes.to_vec(),
+    };
+    shared.propose(command, PROPOSE_DEADLINE).await?;
+    if shared.state.has_users() {
+        shared.purges.lock().note(Instant::now(), &data_ids);
     }
     Ok(())
 }
@@ -266,7 +254,14 @@ async fn remove_on(shared: &Shared, (chain, volume): (ChainId, VolumeId), data_i
             session: SessionId::SYSTEM,
             volume,
         };
-        last = match shared.storage.call(head, address, &request, CALL_DEADLINE).await {
+        // Where the head waits for three servers, one that the others do not follow must go on
+        // soon.
+        let time = if shared.byzantine.is_some() {
+            CALL_DEADLINE / 4
+        } else {
+            CALL_DEADLINE
+        };
+        last = match shared.storage.call(head, address, &request, time).await {
             Ok(StorageResponse::RangeRemoved { .. }) => return Ok(()),
             Ok(StorageResponse::Failed(e)) | Err(e) => e,
             Ok(other) => RequestError::OtherAnswer {

@@ -9,13 +9,14 @@ use dfs_common::clone::BaseId;
 use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::meta::SESSION_LEASE_MS;
 use dfs_common::wire::snapshots::{NewSnapshots, Schedule, SnapshotChange, Unpaused};
-use dfs_common::{ErrorCode, InodeId, Result, Snapshot, SnapshotName, VolumeId};
+use dfs_common::{ErrorCode, InodeId, Result, Snapshot, SnapshotName, Timestamp, VolumeId};
 use dfs_namespace::command::CommandKind;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Task;
+use crate::service::chore::Chore;
 use crate::service::shared::Shared;
 
 const EVERY: Duration = Duration::from_secs(1);
@@ -61,6 +62,44 @@ impl Task for Snapshots {
     }
 }
 
+pub(super) const fn scheduled(volumes: Vec<VolumeId>, name: SnapshotName) -> NewSnapshots {
+    NewSnapshots {
+        volumes,
+        name,
+        made_by: MadeBy::Schedule,
+        held_until: None,
+    }
+}
+
+/// The volumes whose schedules ask for a snapshot at this time.
+pub(super) fn due(shared: &Shared, now: Timestamp) -> Vec<VolumeId> {
+    let mut last = BTreeMap::new();
+    // Snapshots that a wrong clock has dated in the future must not stop the schedule.
+    for made in shared
+        .state
+        .snapshots()
+        .iter()
+        .filter(|it| it.made_by == MadeBy::Schedule && it.created_at <= now)
+    {
+        let newest = last.entry(made.volume).or_insert(made.created_at);
+        *newest = made.created_at.max(*newest);
+    }
+    let schedules = shared.state.protection().schedules.into_iter();
+    schedules
+        .filter(|(volume, it)| it.retention.is_due(last.get(volume).copied(), now))
+        .map(|(volume, _)| volume)
+        .collect()
+}
+
+/// Whether the volume has been without its snapshot for so long that no mount is waited for.
+pub(super) fn is_long_due(shared: &Shared, volume: VolumeId, now: Timestamp) -> bool {
+    due(
+        shared,
+        Timestamp::from_nanos(now.nanos - SESSION_LEASE_MS.cast_signed() * 1_000_000),
+    )
+    .contains(&volume)
+}
+
 /// Works for one period at most, so that schedules do not wait.
 async fn collect(shared: &Shared) -> Result<()> {
     if let Ok(_turn) = shared.snapshot_turn.try_lock()
@@ -88,6 +127,7 @@ impl Snapshots {
             if unused.is_empty() {
                 break;
             }
+            shared.suggest(|| Chore::ReleaseBases(after, unused.clone()));
             shared
                 .propose(CommandKind::ReleaseBases(unused), PROPOSE_DEADLINE)
                 .await?;
@@ -110,7 +150,7 @@ impl Snapshots {
         {
             made.entry(snapshot.volume).or_default().push(snapshot);
         }
-        let (now, mut due) = (shared.clock.command_time(), Vec::new());
+        let now = shared.clock.command_time();
         for (&volume, Schedule { retention, .. }) in &schedules {
             let made = made.remove(&volume).unwrap_or_default();
             let times: BTreeSet<_> = made.iter().map(|it| it.created_at).collect();
@@ -126,11 +166,12 @@ impl Snapshots {
                     )
                     .await?;
             }
-            // Snapshots that a wrong clock has dated in the future must not stop the schedule.
-            if retention.is_due(times.range(..=now).next_back().copied(), now) {
-                due.push(volume);
-            }
         }
+        let due = if shared.has_turn() {
+            due(shared, now)
+        } else {
+            Vec::new()
+        };
         // One pause serves all volumes. One that has failed goes alone, so as not to fail the
         // others.
         let (again, first): (Vec<_>, Vec<_>) = due.into_iter().partition(|volume| self.failures.contains_key(volume));
@@ -151,12 +192,8 @@ impl Snapshots {
             .is_some_and(|(first, _)| first.elapsed() >= IGNORE_AFTER);
         let unpaused = if is_overdue { Unpaused::Ignore } else { Unpaused::Fail };
         let name = SnapshotName::dated("auto", shared.clock.command_time())?;
-        let new = NewSnapshots {
-            volumes: volumes.clone(),
-            name,
-            made_by: MadeBy::Schedule,
-            held_until: None,
-        };
+        let new = scheduled(volumes.clone(), name);
+        shared.suggest(|| Chore::Snapshots(new.clone(), unpaused));
         let Err(error) = shared.make_snapshots(None, new, unpaused).await else {
             self.failures.retain(|volume, _| !volumes.contains(volume));
             return Ok(());

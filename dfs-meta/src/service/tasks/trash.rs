@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::Task;
+use crate::service::chore::Chore;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
 
@@ -48,6 +49,7 @@ async fn once(shared: &Shared) -> Result<()> {
             break;
         }
         debug!(entries = entries.len(), "their time in the trash is over");
+        shared.suggest(|| Chore::EmptyTrash(entries.clone()));
         let command = CommandKind::EmptyTrash(entries);
         shared.propose(command, PROPOSE_DEADLINE).await?;
     }

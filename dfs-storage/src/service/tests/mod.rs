@@ -153,6 +153,7 @@ impl Service for FakeMeta {
                     full: BTreeSet::new(),
                     time: dfs_common::Timestamp::default(),
                     timing: dfs_common::Timing::default(),
+                    own_key: None,
                 })
             }
             MetaRequest::Routing { known, wait_ms } => {
@@ -241,6 +242,8 @@ impl Cluster {
             keys: Vec::new(),
             follow_moves: false,
             names: [].into(),
+            byzantine: false,
+            confirm_reads: false,
         };
         let mut cluster = Self {
             directory,
@@ -392,6 +395,7 @@ impl Cluster {
             not_before,
             session: dfs_common::SessionId::SYSTEM,
             snapshot: None,
+            only_digest: false,
         };
         loop {
             match self.call(from, &request, &[]).await {
@@ -433,6 +437,7 @@ impl Cluster {
             not_before: ChunkVersion::NONE,
             session: dfs_common::SessionId::SYSTEM,
             snapshot: None,
+            only_digest: false,
         };
         self.call(StorageId(from), &request, &[]).await
     }

@@ -45,6 +45,7 @@ fn read_at(chain: &ChainInfo, chunk: ChunkId, level: Level, session: u64) -> Sto
         not_before: ChunkVersion::NONE,
         session: SessionId(session),
         snapshot: None,
+        only_digest: false,
     }
 }
 

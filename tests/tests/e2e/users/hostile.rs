@@ -177,6 +177,7 @@ impl Hostile {
             not_before: ChunkVersion::NONE,
             session,
             snapshot: None,
+            only_digest: false,
         };
         self.storage(&request, &[])
     }

@@ -299,6 +299,11 @@ impl Leases {
         }
     }
 
+    /// No removal that was proposed so far can take effect any more.
+    pub(in crate::service) fn take_back_removals(&mut self) {
+        self.leaving.clear();
+    }
+
     /// Nodes that should receive no more data.
     pub fn full(&self) -> BTreeSet<StorageId> {
         self.full.clone()

@@ -1,0 +1,128 @@
+//! Sends a replica's messages. They may get lost: the replica repeats what matters.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_bft::Message;
+use dfs_common::{MetaId, codec};
+use dfs_net::CancellationToken;
+use tokio::sync::{Semaphore, mpsc};
+
+use super::journal::read_decisions;
+use crate::log::Log;
+use crate::network::Transport;
+
+/// Raft's kinds are lower.
+pub(super) const KIND_MESSAGES: u8 = 16;
+pub(super) const KIND_GREETING: u8 = 17;
+pub(super) const KIND_SNAPSHOT_READ: u8 = 18;
+
+/// With one more block of the largest size, a batch still fits a request.
+pub(super) const BATCH_BYTES: usize = 256 << 10;
+const QUEUED_MAX: usize = 4_096;
+const IN_FLIGHT_MAX: usize = 4;
+const DEADLINE: Duration = Duration::from_secs(1);
+const BACKOFF: Duration = Duration::from_millis(50);
+
+struct Link {
+    queue: mpsc::Sender<Message>,
+    /// One server gets old decisions from one task at a time.
+    catching_up: Arc<Semaphore>,
+}
+
+pub(super) struct Links {
+    transport: Arc<dyn Transport>,
+    links: BTreeMap<MetaId, Link>,
+}
+
+async fn send(transport: &dyn Transport, to: MetaId, messages: &[Message]) {
+    if let Ok(body) = codec::encode(messages)
+        && transport.send(to, KIND_MESSAGES, body, DEADLINE).await.is_err()
+    {
+        tokio::time::sleep(BACKOFF).await;
+    }
+}
+
+async fn keep_sending(transport: Arc<dyn Transport>, to: MetaId, mut queue: mpsc::Receiver<Message>) {
+    let places = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+    while let Ok(place) = Arc::clone(&places).acquire_owned().await
+        && let Some(first) = queue.recv().await
+    {
+        let (mut bytes, mut batch) = (first.size_bytes(), vec![first]);
+        while bytes < BATCH_BYTES
+            && let Ok(next) = queue.try_recv()
+        {
+            bytes += next.size_bytes();
+            batch.push(next);
+        }
+        let transport = Arc::clone(&transport);
+        tokio::spawn(async move {
+            send(&*transport, to, &batch).await;
+            drop(place);
+        });
+    }
+}
+
+impl Links {
+    pub(super) fn start(
+        others: impl Iterator<Item = MetaId>,
+        transport: &Arc<dyn Transport>,
+        stop: &CancellationToken,
+    ) -> Self {
+        let link = |to| {
+            let (queue, queued) = mpsc::channel(QUEUED_MAX);
+            tokio::spawn(
+                stop.clone()
+                    .run_until_cancelled_owned(keep_sending(Arc::clone(transport), to, queued)),
+            );
+            (
+                to,
+                Link {
+                    queue,
+                    catching_up: Arc::new(Semaphore::new(1)),
+                },
+            )
+        };
+        Self {
+            transport: Arc::clone(transport),
+            links: others.map(link).collect(),
+        }
+    }
+
+    /// `None`: to all.
+    pub(super) fn send(&self, to: Option<MetaId>, message: &Message) {
+        for (_, link) in self
+            .links
+            .iter()
+            .filter(|(server, _)| to.is_none_or(|to| to == **server))
+        {
+            let _ = link.queue.try_send(message.clone());
+        }
+    }
+
+    /// Sends the decisions in these entries, and then `status`.
+    pub(super) fn catch_up(&self, to: MetaId, log: &Log, (from, indexes): (u64, Vec<u64>), status: Message) {
+        let place = self
+            .links
+            .get(&to)
+            .and_then(|link| Arc::clone(&link.catching_up).try_acquire_owned().ok());
+        let Some(place) = place.filter(|_| !indexes.is_empty()) else {
+            return;
+        };
+        let (log, transport) = (log.clone(), Arc::clone(&self.transport));
+        tokio::spawn(async move {
+            match tokio::task::spawn_blocking(move || read_decisions(&log, from, &indexes)).await {
+                Ok(Ok(decisions)) => {
+                    let messages: Vec<_> = decisions.into_iter().map(Message::Decided).chain([status]).collect();
+                    send(&*transport, to, &messages).await;
+                }
+                Ok(Err(error)) => {
+                    tracing::warn!(%error, server = %to, "a server that lags cannot be sent its decisions");
+                }
+                Err(_) => {}
+            }
+            drop(place);
+        });
+    }
+}

@@ -1,0 +1,261 @@
+//! Implements the [`Consensus`] trait for Byzantine mode: the shell around `dfs_bft`.
+//!
+//! Every server that has caught up counts as leading, and runs the whole service. To propose is to
+//! endorse, so a command takes effect when three servers have proposed the same bytes. The state
+//! machine gets them with the block's time in front.
+
+mod greetings;
+mod journal;
+mod keyring;
+mod links;
+mod task;
+mod transfer;
+mod waiters;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use dfs_bft::{Group, Message};
+use dfs_common::wire::byzantine::{Ban, MEMBERS};
+use dfs_common::{ErrorCode, MetaId, codec};
+use dfs_crypto::Credentials;
+use dfs_metrics::{CONSENSUS, ConsensusStep};
+use dfs_net::{BoxFuture, CancellationToken};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+
+use self::greetings::{Greetings, Progress};
+use self::journal::Journal;
+pub(crate) use self::journal::position_of;
+pub use self::keyring::Conviction;
+use self::keyring::Keyring;
+use self::links::{KIND_GREETING, KIND_MESSAGES, KIND_SNAPSHOT_READ, Links};
+use self::task::Task;
+use self::transfer::Transfer;
+use self::waiters::{Event, Waiter};
+use crate::engine::{Consensus, ConsensusStatus, Leadership};
+use crate::error::{ConsensusError, Refusal};
+use crate::network::Transport;
+use crate::options::RaftOptions;
+use crate::room::RoomLeft;
+use crate::state_machine::StateMachine;
+use crate::types::MAX_COMMAND_SIZE_BYTES;
+
+const EVENTS_MAX: usize = 8_192;
+/// Messages of one server that may wait, so that its flood leaves room for the others.
+const OF_ONE_MAX: usize = 64;
+
+fn stopped(cause: impl Into<dfs_common::Cause>) -> ConsensusError {
+    ConsensusError::Stopped(cause.into())
+}
+
+/// The engine of Byzantine mode.
+pub struct ByzantineConsensus {
+    options: Arc<RaftOptions>,
+    keyring: Arc<Keyring>,
+    greetings: Arc<Greetings>,
+    transfer: Arc<Transfer>,
+    events: mpsc::Sender<Event>,
+    shares: BTreeMap<MetaId, Arc<Semaphore>>,
+    leadership: watch::Receiver<Leadership>,
+    progress: watch::Receiver<Progress>,
+    stop: CancellationToken,
+}
+
+impl std::fmt::Debug for ByzantineConsensus {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "ByzantineConsensus({})", self.options.me)
+    }
+}
+
+impl ByzantineConsensus {
+    /// Recovers what is on disk and joins the others. The errors are those of `RaftConsensus`.
+    pub fn start(
+        options: RaftOptions,
+        credentials: Credentials,
+        transport: Arc<dyn Transport>,
+        machine: Arc<dyn StateMachine>,
+    ) -> BoxFuture<'static, Result<Arc<Self>, ConsensusError>> {
+        Box::pin(async move {
+            let members = <[MetaId; MEMBERS]>::try_from(options.members.iter().copied().collect::<Vec<_>>());
+            let members = members.map_err(|_| stopped("Byzantine mode needs exactly four metadata servers"))?;
+            let (options, keyring) = (
+                Arc::new(options),
+                Arc::new(Keyring::new(&credentials).map_err(stopped)?),
+            );
+            let opening = (Arc::clone(&options), Arc::clone(&machine));
+            let opened = tokio::task::spawn_blocking(move || Journal::open(&opening.0, &*opening.1));
+            let (journal, snapshots, resumed) = opened.await.map_err(stopped)??;
+
+            let stop = CancellationToken::new();
+            let (events, inbox) = mpsc::channel(EVENTS_MAX);
+            let (leads, leadership) = watch::channel(Leadership::default());
+            let (publish, progress) = watch::channel(Progress::default());
+            let transfer = Arc::new(Transfer::new(snapshots, Arc::clone(&transport), machine));
+            let greetings = Arc::new(Greetings::new(&options, &keyring, &transport));
+            let group = Group {
+                me: options.me,
+                members,
+                keys: Arc::clone(&keyring) as _,
+            };
+            let others = || members.into_iter().filter(|&member| member != options.me);
+            let links = Links::start(others(), &transport, &stop);
+            let parts = (
+                Arc::clone(&options),
+                Arc::clone(&keyring),
+                Arc::clone(&greetings),
+                Arc::clone(&transfer),
+            );
+            let task = Task::new(parts, (group, resumed), (journal, links), (leads, publish));
+            tokio::spawn(task.run(inbox, stop.clone()));
+            for other in others() {
+                tokio::spawn(
+                    stop.clone()
+                        .run_until_cancelled_owned(Arc::clone(&greetings).keep_greeting(other)),
+                );
+            }
+            let catching_up = Arc::clone(&transfer).keep_up(Arc::clone(&greetings), progress.clone(), events.clone());
+            tokio::spawn(stop.clone().run_until_cancelled_owned(catching_up));
+
+            let shares = others()
+                .map(|other| (other, Arc::new(Semaphore::new(OF_ONE_MAX))))
+                .collect();
+            Ok(Arc::new(Self {
+                options,
+                keyring,
+                greetings,
+                transfer,
+                events,
+                shares,
+                leadership,
+                progress,
+                stop,
+            }))
+        })
+    }
+
+    fn submit(&self, event: Event) -> Result<(), ConsensusError> {
+        self.events.try_send(event).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => ConsensusError::Overloaded,
+            mpsc::error::TrySendError::Closed(_) => stopped("it was shut down"),
+        })
+    }
+
+    /// Like [`Consensus::propose`], but gives up after `patience` unless two others endorse the
+    /// command.
+    pub async fn endorse(
+        &self,
+        command: Vec<u8>,
+        patience: Duration,
+        deadline: Duration,
+    ) -> Result<Vec<u8>, ConsensusError> {
+        if command.len() > MAX_COMMAND_SIZE_BYTES {
+            return Err(ConsensusError::TooBig(command.len()));
+        }
+        let timed = CONSENSUS.begin_within(ConsensusStep::Propose, deadline);
+        let (reply, answer) = oneshot::channel();
+        self.submit(Event::Endorse(
+            command.into(),
+            Waiter::new(reply, patience + 2 * self.greetings.round_trip()),
+        ))?;
+        let outcome = match tokio::time::timeout(deadline, answer).await {
+            Ok(answer) => answer.unwrap_or_else(|_| Err(ConsensusError::NotLeader { leader: None })),
+            Err(_) => Err(ConsensusError::Timeout(deadline.as_millis() as u64)),
+        };
+        timed.end(outcome.as_ref().err().map(ConsensusError::code));
+        outcome
+    }
+
+    /// Returns when every command that this server has given up is applied, or never will be.
+    pub async fn settle(&self) {
+        let (reply, height) = oneshot::channel();
+        if self.events.send(Event::Settle(reply)).await.is_ok()
+            && let Ok(height) = height.await
+        {
+            let _ = self.progress.clone().wait_for(|now| now.height >= height).await;
+        }
+    }
+
+    /// The servers that are banned here.
+    pub fn bans(&self) -> Vec<Ban> {
+        self.keyring.bans()
+    }
+
+    /// Bans a server here, if the proof holds. Returns whether it does.
+    pub fn ban(&self, ban: &Ban) -> bool {
+        self.keyring.ban(ban)
+    }
+}
+
+#[async_trait]
+impl Consensus for ByzantineConsensus {
+    async fn propose(&self, command: Vec<u8>, deadline: Duration) -> Result<Vec<u8>, ConsensusError> {
+        self.endorse(command, deadline, deadline).await
+    }
+
+    /// The caller compares three answers, of which an honest one has all that was acknowledged.
+    async fn read_barrier(&self) -> Result<(), ConsensusError> {
+        Ok(())
+    }
+
+    fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.clone()
+    }
+
+    /// What one server grants is worth nothing alone, so it needs no confirmation.
+    fn confirmed_within(&self, _: Duration) -> bool {
+        self.leadership.borrow().is_self
+    }
+
+    async fn handle(&self, from: MetaId, kind: u8, body: &[u8]) -> Result<Vec<u8>, dfs_common::Error> {
+        let share = self
+            .shares
+            .get(&from)
+            .filter(|_| !self.keyring.is_banned(from))
+            .ok_or(Refusal::Banned(from))?;
+        let place = Arc::clone(share)
+            .acquire_owned()
+            .await
+            .map_err(|_| ErrorCode::Unreachable)?;
+        match kind {
+            KIND_MESSAGES => {
+                let messages: Vec<Message> = codec::decode(body)?;
+                self.submit(Event::Messages(from, messages, place))?;
+                Ok(Vec::new())
+            }
+            KIND_GREETING => {
+                let progress = self.progress.borrow().clone();
+                codec::encode(
+                    &self
+                        .greetings
+                        .answer(&codec::decode(body)?, &progress, self.transfer.offer()),
+                )
+            }
+            KIND_SNAPSHOT_READ => self.transfer.read(codec::decode(body)?).await,
+            _ => Err(Refusal::UnknownKind { from, kind }.into()),
+        }
+    }
+
+    fn status(&self) -> ConsensusStatus {
+        let progress = self.progress.borrow().clone();
+        ConsensusStatus {
+            leadership: *self.leadership.borrow(),
+            last_log_index: Some(progress.height),
+            last_applied_index: Some(progress.height),
+            snapshot_index: self.transfer.offer().map(|offer| offer.height),
+            joining: !progress.votes,
+            stopped: progress.stopped.clone(),
+            ..self.greetings.status(&progress)
+        }
+    }
+
+    fn lacks_room(&self) -> bool {
+        self.options.room.left() != RoomLeft::Ample
+    }
+
+    async fn shutdown(&self) {
+        self.stop.cancel();
+        self.events.closed().await;
+    }
+}

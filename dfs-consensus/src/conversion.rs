@@ -1,0 +1,74 @@
+//! Begins the history of one engine with the state that the other has left.
+//!
+//! All servers have the same rows then, so each writes the first snapshot by itself.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use dfs_bft::Head;
+use dfs_common::codec;
+use openraft::{CommittedLeaderId, Membership};
+
+use crate::byzantine::position_of;
+use crate::error::ConsensusError;
+use crate::options::RaftOptions;
+use crate::snapshot::Snapshots;
+use crate::state_machine::{MachineError, RowSink, StateMachine};
+use crate::types::{LogId, Position, StoredMembership};
+
+/// Which engine orders the commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    Raft,
+    Byzantine,
+}
+
+/// The state with one row replaced, at another position.
+struct Renumbered<'a> {
+    machine: &'a dyn StateMachine,
+    row: (Vec<u8>, Vec<u8>),
+    position: Vec<u8>,
+}
+
+impl crate::snapshot::Exported for Renumbered<'_> {
+    fn export(&self, sink: &mut RowSink<'_>) -> Result<Vec<u8>, MachineError> {
+        self.machine
+            .export(&mut |key, value| sink(key, if key == self.row.0 { &self.row.1 } else { value }))?;
+        Ok(self.position.clone())
+    }
+}
+
+/// Writes the state, with `row` in place of the one with that key, as the first snapshot in
+/// `options.directory`. Each `era` has positions of its own, so nothing signed in one counts in
+/// another.
+pub fn found_from_state(
+    options: &RaftOptions,
+    (mode, era): (Mode, u64),
+    machine: &dyn StateMachine,
+    row: (Vec<u8>, Vec<u8>),
+) -> Result<(), ConsensusError> {
+    let index = era << 40;
+    let position = match mode {
+        Mode::Byzantine => position_of(Head {
+            height: index,
+            primary: options.members.first().copied().unwrap_or(options.me),
+        }),
+        Mode::Raft => {
+            let applied = Some(LogId::new(CommittedLeaderId::new(0, 0), index));
+            let voters: BTreeSet<u64> = options.members.iter().map(|id| id.0).collect();
+            Position {
+                applied,
+                membership: StoredMembership::new(applied, Membership::new(vec![voters], ())),
+            }
+        }
+    };
+    let position = codec::encode(&position).map_err(ConsensusError::StateUnreadable)?;
+    let snapshots = Snapshots::open(
+        options.directory.join("snapshots"),
+        options.cluster,
+        Arc::clone(&options.sealer),
+        Arc::clone(&options.room),
+    )?;
+    snapshots.build(&Renumbered { machine, row, position })?;
+    Ok(())
+}

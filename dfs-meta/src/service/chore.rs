@@ -1,0 +1,62 @@
+//! Background work in Byzantine mode, where a command needs three servers that propose the same
+//! bytes.
+//!
+//! Lists that each server makes at its own time would never be equal. So a server suggests its
+//! list, and the others check it against what they know (`tasks/seconding.rs`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::clone::BaseId;
+use dfs_common::wire::byzantine::{Ban, MEMBERS};
+use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::snapshots::{NewSnapshots, Unpaused};
+use dfs_common::{InodeId, Problem, SessionId, TrashId, codec};
+use serde::{Deserialize, Serialize};
+
+use super::shared::Shared;
+
+const DEADLINE: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Chore {
+    Expire(Vec<SessionId>),
+    Purge(Vec<InodeId>),
+    EmptyTrash(Vec<TrashId>),
+    Checkpoint,
+    Findings(Vec<Problem>),
+    Snapshots(NewSnapshots, Unpaused),
+    /// The unused claims that a search finds after this one.
+    ReleaseBases(Option<(BaseId, InodeId)>, Vec<(BaseId, InodeId)>),
+    Ban(Ban),
+}
+
+impl Shared {
+    /// Asks the other servers to do what this one is about to do. With Raft there is no need.
+    pub(super) fn suggest(&self, chore: impl FnOnce() -> Chore) {
+        let Some(byzantine) = &self.byzantine else { return };
+        let Ok(request) = codec::encode(&chore()).map(MetaRequest::Chore).map(Arc::new) else {
+            return;
+        };
+        byzantine.group.hear(&self.routing.borrow().meta);
+        for server in byzantine.group.ids().into_iter().filter(|&server| server != self.me) {
+            let (byzantine, request) = (Arc::clone(byzantine), Arc::clone(&request));
+            tokio::spawn(async move {
+                byzantine
+                    .group
+                    .ask_one::<MetaResponse>(server, &*request, DEADLINE)
+                    .await
+            });
+        }
+    }
+
+    /// Whether this server begins the work that is too heavy to do four times. The turn changes
+    /// every second, so that no server can keep it from being done.
+    pub(super) fn has_turn(&self) -> bool {
+        self.byzantine.as_ref().is_none_or(|byzantine| {
+            let (mut servers, second) = (byzantine.group.ids(), self.clock.command_time().to_parts().0);
+            servers.sort_unstable();
+            servers.get(second.unsigned_abs() as usize % MEMBERS) == Some(&self.me)
+        })
+    }
+}

@@ -1,0 +1,62 @@
+//! Keeps the engine's bans and those in the replicated state the same.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::Result;
+use dfs_namespace::command::CommandKind;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::Task;
+use crate::service::chore::Chore;
+use crate::service::shared::Shared;
+
+const EVERY: Duration = Duration::from_millis(100);
+const PROPOSE_DEADLINE: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(in crate::service) struct Bans;
+
+impl Task for Bans {
+    const NAME: &'static str = "bans";
+
+    async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
+        let work = async {
+            loop {
+                if let Err(error) = once(&shared).await {
+                    warn!(%error, "the ban of a server is not recorded yet");
+                }
+                tokio::time::sleep(EVERY).await;
+            }
+        };
+        shutdown.run_until_cancelled(work).await;
+    }
+}
+
+async fn once(shared: &Shared) -> Result<()> {
+    let Some(byzantine) = &shared.byzantine else {
+        return Ok(());
+    };
+    let recorded = shared.state.bans()?;
+    for ban in &recorded {
+        byzantine.engine.ban(ban);
+    }
+    for ban in byzantine.engine.bans() {
+        let is_replaced = shared
+            .routing
+            .borrow()
+            .moved
+            .get(&ban.server)
+            .is_some_and(|place| place.issue > ban.issue);
+        if shared.leads()
+            && ban.server != shared.me
+            && !is_replaced
+            && recorded.iter().all(|it| it.server != ban.server)
+        {
+            shared.suggest(|| Chore::Ban(ban.clone()));
+            shared.propose(CommandKind::Ban(ban), PROPOSE_DEADLINE).await?;
+        }
+    }
+    Ok(())
+}
