@@ -240,6 +240,23 @@ groups:
           summary: "Servers are farther apart than dfs supports"
           description: "Elections and failovers may not end. Next: dfs health detail names the link."
 
+  - name: dfs-liars
+    rules:
+      - alert: DfsServerBanned
+        expr: max by (cluster) (dfs_metadata_banned_servers) > 0
+        labels:
+          severity: page
+        annotations:
+          summary: "A metadata server has contradicted itself, and the group tolerates no further fault"
+          description: "Replace the server. Next: dfs meta evidence"
+      - alert: DfsNodeOutvoted
+        expr: max by (cluster) (dfs_outvoted_nodes) > 0
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} storage nodes have returned wrong blocks"
+          description: "Drain them. Next: dfs health detail"
+
   - name: dfs-gateways
     rules:
       - alert: DfsGatewayDown

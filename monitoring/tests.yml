@@ -280,6 +280,26 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
+  - name: a metadata server is banned and a storage node is outvoted, and both are replaced
+    interval: 1m
+    input_series:
+      - series: dfs_metadata_banned_servers{cluster="c", node="meta-1"}
+        values: 0x2 1x3 0x5
+      - series: dfs_outvoted_nodes{cluster="c", node="meta-1"}
+        values: 0x2 1x3 0x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - labels: '{alertname="DfsServerBanned"}'
+            value: 1
+          - labels: '{alertname="DfsNodeOutvoted"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+
   - name: a gateway is killed, is forgotten by the leader, and returns
     interval: 1m
     input_series:

@@ -36,6 +36,9 @@ use crate::routing::RoutingCache;
 use members::{Ask, Target, of_head};
 use reason::Reason;
 
+/// When each node was outvoted.
+type Distrust = std::collections::BTreeMap<StorageId, Instant>;
+
 pub(crate) struct Chunks {
     network: ClientNetwork,
     routing: Arc<RoutingCache>,
@@ -48,7 +51,7 @@ pub(crate) struct Chunks {
     changes: [AtomicU64; 2],
     location: RwLock<Location>,
     /// `None`: one member's answer to a read is believed.
-    distrust: Option<Mutex<confirmation::Distrust>>,
+    distrust: Option<Mutex<Distrust>>,
 }
 
 struct Changing<'a>(&'a AtomicU64);

@@ -91,9 +91,13 @@ impl DevCluster {
         }
     }
 
-    /// Runs `dev up` on this cluster's directories, for the first time or again.
+    /// Runs `dev up` on this cluster's directories, for the first time or again. With
+    /// `DFS_TEST_BYZANTINE` set, the cluster is in Byzantine mode.
     pub fn start_all(&self) -> Finished {
-        dfs(["dev", "up", text(&self.mount), "--data", text(&self.data)])
+        let mode = std::env::var_os("DFS_TEST_BYZANTINE").map(|_| "--byzantine");
+        dfs(["dev", "up", text(&self.mount), "--data", text(&self.data)]
+            .into_iter()
+            .chain(mode))
     }
 
     /// A scratch directory beside the cluster, on the local disk.

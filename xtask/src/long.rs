@@ -154,6 +154,17 @@ const ALL: &[Long] = &[
         },
     },
     Long {
+        name: "byzantine",
+        takes: "1 hour",
+        what: "50,000 seeds with twins and liars, planted bugs, stalls under bad primaries, the demonstration",
+        run: |more| {
+            let simulation = "test --release --package dfs-bft --test simulation -- --nocapture";
+            run::run(cargo(simulation).env("DFS_SEEDS", "50000"))?;
+            run::run(cargo(simulation).arg("--ignored"))?;
+            ignored_tests(&with(&["byzantine_at_length::"], more))
+        },
+    },
+    Long {
         name: "feed",
         takes: "3 min",
         what: "100,000 events through NATS while leader, exporter and broker are killed; the manual's DuckDB queries",

@@ -37,6 +37,8 @@ pub(crate) struct MetaView {
     pub(crate) term: u64,
     pub(crate) log_index: u64,
     pub(crate) members: Vec<MetaMemberView>,
+    /// The group is in Byzantine mode, and `leader` is its primary.
+    pub(crate) byzantine: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -196,6 +198,7 @@ pub(crate) fn view(status: &ClusterStatus) -> StatusView {
         keys: key_server_views(status),
         meta: MetaView {
             leader: status.leader.map(meta_name),
+            byzantine: status.byzantine,
             term: status.term,
             log_index: status.log_index,
             members: status
@@ -301,6 +304,7 @@ pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
                         total_bytes: None,
                     })
                     .collect(),
+                byzantine: false,
             },
             storage: Vec::new(),
             chains: Vec::new(),
@@ -335,11 +339,15 @@ pub(crate) fn resync_line(resync: &ResyncView) -> String {
 
 fn print_tables(view: &StatusView) {
     output::line(&format!(
-        "cluster {}   health {}   leader {}   term {}",
+        "cluster {}   health {}   leader {}   {}",
         view.cluster,
         output::coloured(&view.health.to_string()),
         view.meta.leader.as_deref().unwrap_or("none"),
-        view.meta.term
+        if view.meta.byzantine {
+            "byzantine mode".to_owned()
+        } else {
+            format!("term {}", view.meta.term)
+        }
     ));
     output::document(&format!(
         "{} inodes, {} orphans, {} sessions\n",

@@ -4,7 +4,6 @@
 //! another member sends a digest of the same blocks. If the two differ, all members are read, and
 //! two that agree outvote the third.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::members::{Ask, Target, members, prefer_near};
-use super::{Chunks, Found, ReadRequest};
+use super::{Chunks, Distrust, Found, ReadRequest};
 
 /// For one member, before the others decide without it.
 const ATTEMPT: Duration = Duration::from_secs(1);
@@ -35,9 +34,6 @@ impl dfs_common::Reason for Disputed {
         ErrorCode::Corrupt
     }
 }
-
-/// When each node was outvoted.
-pub(super) type Distrust = BTreeMap<StorageId, Instant>;
 
 type Digest = [u8; 32];
 

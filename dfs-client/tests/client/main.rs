@@ -14,6 +14,7 @@ mod files;
 mod harness;
 mod holds;
 mod late_answers;
+mod lying_nodes;
 mod model;
 mod model_regressions;
 mod paths;

@@ -15,6 +15,8 @@ use crate::snapshot::Snapshots;
 use crate::state_machine::StateMachine;
 use crate::types::{CommandBatch, Entry, LogId, Position, StoredMembership};
 
+/// With one more block of the largest size, a batch of messages still fits a request.
+pub(super) const BATCH_BYTES: usize = 256 << 10;
 /// Further records go into the next entry.
 const ENTRY_BYTES: usize = 128 << 10;
 
@@ -82,7 +84,7 @@ pub(super) fn read_decisions(log: &Log, from: u64, indexes: &[u64]) -> Result<Ve
                 && decision.block.height == from + found.len() as u64
             {
                 bytes += decision.block.size_bytes() + 1_024;
-                if bytes > super::links::BATCH_BYTES && !found.is_empty() {
+                if bytes > BATCH_BYTES && !found.is_empty() {
                     return Ok(found);
                 }
                 found.push(decision);

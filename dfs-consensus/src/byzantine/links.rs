@@ -9,7 +9,7 @@ use dfs_common::{MetaId, codec};
 use dfs_net::CancellationToken;
 use tokio::sync::{Semaphore, mpsc};
 
-use super::journal::read_decisions;
+use super::journal::{BATCH_BYTES, read_decisions};
 use crate::log::Log;
 use crate::network::Transport;
 
@@ -18,8 +18,6 @@ pub(super) const KIND_MESSAGES: u8 = 16;
 pub(super) const KIND_GREETING: u8 = 17;
 pub(super) const KIND_SNAPSHOT_READ: u8 = 18;
 
-/// With one more block of the largest size, a batch still fits a request.
-pub(super) const BATCH_BYTES: usize = 256 << 10;
 const QUEUED_MAX: usize = 4_096;
 const IN_FLIGHT_MAX: usize = 4;
 const DEADLINE: Duration = Duration::from_secs(1);

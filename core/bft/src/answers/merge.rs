@@ -11,12 +11,18 @@ use dfs_common::wire::meta::{HeartbeatAnswer, MetaResponse as R};
 use dfs_common::wire::namespace::NamespaceAnswer;
 use dfs_common::wire::transaction::TransactionAnswer;
 
-use super::Verdict;
-
 /// How long a mount waits for the server that could complete a right.
 const RIGHT_PATIENCE_MS: u64 = 5;
 /// The same for the lease of a storage node.
 const LEASE_PATIENCE_MS: u64 = 100;
+
+/// What the answers so far amount to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    pub response: R,
+    /// How long further answers are worth waiting for, since they may allow more.
+    pub patience_ms: u64,
+}
 
 /// The part of each answer that matches a pattern.
 macro_rules! parts {

@@ -17,16 +17,10 @@ use dfs_common::wire::namespace::NamespaceAnswer;
 use dfs_common::wire::transaction::TransactionAnswer;
 use dfs_common::{Capability, ErrorCode, Result, RetryClass};
 
+pub use self::merge::Verdict;
+
 /// How long a refusal that lacks a quorum waits for one.
 const REFUSAL_PATIENCE_MS: u64 = 300;
-
-/// What the answers so far amount to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
-    pub response: MetaResponse,
-    /// How long further answers are worth waiting for, since they may allow more.
-    pub patience_ms: u64,
-}
 
 /// Whether the server should be asked again.
 pub fn is_transient(answer: &MetaResponse) -> bool {

@@ -145,10 +145,29 @@ fn every_code_has_a_case() {
         include_str!("../../../suites/machines/far.sh"),
     );
     let gateways = super::gateway_at_length::BAD_DAYS;
-    let text = [SERVERS, DISKS, ROOM, MACHINES, KEYS, PROTECTION, gateways, domains, far].concat();
+    let text = [
+        SERVERS,
+        DISKS,
+        ROOM,
+        MACHINES,
+        KEYS,
+        PROTECTION,
+        gateways,
+        domains,
+        far,
+        super::byzantine::SPARE,
+    ]
+    .concat();
     let mut all: BTreeSet<_> = HealthCode::ALL.iter().copied().collect();
-    // These have tests of their own below.
-    all.retain(|code| ![HealthCode::NodeUnheard, HealthCode::RemovedFilesOpen].contains(code));
+    // These have tests of their own, below and in `liar`.
+    all.retain(|code| {
+        ![
+            HealthCode::NodeUnheard,
+            HealthCode::RemovedFilesOpen,
+            HealthCode::NodeOutvoted,
+        ]
+        .contains(code)
+    });
     assert_eq!(named(&text, &["raised", "survives"]), all);
     assert_eq!(named(&text, &["cleared"]), all);
 }

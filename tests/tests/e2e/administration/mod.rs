@@ -2,12 +2,15 @@
 
 mod backups;
 mod backups_at_length;
+mod byzantine;
+mod byzantine_at_length;
 mod clones;
 mod codes;
 mod feed;
 mod gateway;
 mod gateway_at_length;
 mod key_servers;
+mod liar;
 mod paths;
 mod snapshots;
 mod snapshots_at_length;
