@@ -133,6 +133,7 @@ fn configuration_keys_are_those_of_the_list() {
             follow_moves: true,
             byzantine: false,
             confirm_reads: false,
+            sign_writes: false,
         };
         let written = toml::Value::try_from(&config).unwrap();
         keys("", &written, &mut found);

@@ -22,10 +22,12 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{
     BlockRun, FileRuns, MutateRequest, Mutation, RunsWanted, StorageRequest, StorageResponse,
 };
+use dfs_common::wire::warrant::Deed;
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Layout, Level,
     Location, RequestId, Result, SequenceNumber, SessionId, SnapshotSlot, StorageId, VolumeId,
 };
+use dfs_crypto::Signer;
 use dfs_file::seen::Seen;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
@@ -52,6 +54,8 @@ pub(crate) struct Chunks {
     location: RwLock<Location>,
     /// `None`: one member's answer to a read is believed.
     distrust: Option<Mutex<Distrust>>,
+    /// `None`: writes are not signed.
+    signer: Option<Signer>,
 }
 
 struct Changing<'a>(&'a AtomicU64);
@@ -138,6 +142,7 @@ impl Chunks {
             seen: Mutex::default(),
             at_one: Mutex::default(),
             distrust: None,
+            signer: None,
             changes: Default::default(),
             location: RwLock::new(Location {
                 machine: dfs_net::machine::host_name(),
@@ -146,12 +151,14 @@ impl Chunks {
         }
     }
 
-    /// A second member confirms each read if the configuration says so.
-    pub(crate) fn in_mode_of(self, config: &dfs_common::config::ClusterConfig) -> Self {
-        Self {
+    /// Confirms reads and signs writes if the configuration says so.
+    pub(crate) fn in_mode_of(self, config: &dfs_common::config::ClusterConfig) -> Result<Self> {
+        let credentials = self.network.credentials().filter(|_| config.signs_writes());
+        Ok(Self {
             distrust: (config.byzantine || config.confirm_reads).then(Mutex::default),
+            signer: credentials.as_ref().map(Signer::new).transpose()?,
             ..self
-        }
+        })
     }
 
     pub(crate) fn routing(&self) -> &RoutingCache {
@@ -221,18 +228,26 @@ impl Chunks {
             avoid: &[],
             what: &what,
         };
+        let mut request = MutateRequest {
+            chain,
+            epoch: Epoch(0),
+            chunk,
+            id,
+            level,
+            sync: durability == Durability::Now,
+            uncut_since: None,
+            cut,
+            mutation: mutation.clone(),
+            volume,
+            warrant: None,
+        };
+        if let Some(signer) = &self.signer {
+            request.warrant = Some(signer.warrant(request.deed(&payload)?));
+        }
         let build = |epoch| {
             StorageRequest::Mutate(MutateRequest {
-                chain,
                 epoch,
-                chunk,
-                id,
-                level,
-                sync: durability == Durability::Now,
-                uncut_since: None,
-                cut,
-                mutation: mutation.clone(),
-                volume,
+                ..request.clone()
             })
         };
         let answer = self.drive(&ask, &build, &[payload]).await?;
@@ -435,6 +450,8 @@ impl Chunks {
             avoid: &[],
             what: &what,
         };
+        let deed = Deed::of_range(&[data], from, cut)?;
+        let warrant = self.signer.as_ref().map(|signer| signer.warrant(deed));
         let build = |epoch| StorageRequest::RemoveRange {
             chain,
             epoch,
@@ -443,6 +460,7 @@ impl Chunks {
             cut,
             session,
             volume,
+            warrant: warrant.clone(),
         };
         let answer = self.drive(&ask, &build, &[]).await?;
         match answer.response {

@@ -101,7 +101,7 @@ impl Client {
         }
         let mount = Arc::new(Mount::new(
             Arc::clone(&session),
-            Chunks::new(network.clone(), Arc::clone(&routing), Arc::clone(&session)).in_mode_of(&options.config),
+            Chunks::new(network.clone(), Arc::clone(&routing), Arc::clone(&session)).in_mode_of(&options.config)?,
             NonceSource::default(),
             Bounds {
                 deadline: options.deadline,

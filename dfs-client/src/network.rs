@@ -125,6 +125,13 @@ impl ClientNetwork {
         })
     }
 
+    pub(crate) fn credentials(&self) -> Option<Credentials> {
+        match &self.link {
+            Link::Quic(endpoint) => Some(endpoint.credentials()),
+            Link::Memory(_) => None,
+        }
+    }
+
     pub(crate) fn hear_names(&self, table: &dfs_common::RoutingTable) {
         if let Link::Quic(endpoint) = &self.link {
             endpoint.hear_reported_names(table);

@@ -18,6 +18,7 @@ use crate::id::{ClusterId, MetaId, NodeName, Role};
 /// `[node]`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WrittenConfig", into = "WrittenConfig")]
+#[expect(clippy::struct_excessive_bools, reason = "the switches of a file")]
 pub struct ClusterConfig {
     /// 32 hex digits.
     pub cluster: String,
@@ -41,6 +42,8 @@ pub struct ClusterConfig {
     pub byzantine: bool,
     /// A second member of the chain confirms each read, as it always does in Byzantine mode.
     pub confirm_reads: bool,
+    /// Mutations of chunks are signed and need a signature, as they always do in Byzantine mode.
+    pub sign_writes: bool,
 }
 
 /// A library that computes AES-256-GCM. Both seal to the same bytes, so each process can have its
@@ -187,6 +190,7 @@ impl ClusterConfig {
             follow_moves: false,
             byzantine: false,
             confirm_reads: false,
+            sign_writes: false,
         };
         for (name, at) in servers {
             config.add_server(name, at);
@@ -250,6 +254,11 @@ impl ClusterConfig {
     /// The key servers with their ids.
     pub fn key_addresses(&self) -> impl Iterator<Item = (MetaId, SocketAddr)> + '_ {
         self.keys.iter().map(|server| (MetaId(server.id), server.address))
+    }
+
+    #[must_use]
+    pub const fn signs_writes(&self) -> bool {
+        self.byzantine || self.sign_writes
     }
 }
 

@@ -109,6 +109,7 @@ fn messages_encode_to_their_golden_bytes() {
             }],
         },
         volume: dfs_common::VolumeId::DEFAULT,
+        warrant: None,
     };
     golden.message(
         "hello",
@@ -169,6 +170,7 @@ fn messages_encode_to_their_golden_bytes() {
             cut: dfs_common::CutEpoch(3),
             session: SessionId(7),
             volume: dfs_common::VolumeId::DEFAULT,
+            warrant: None,
         },
     );
     golden.message(

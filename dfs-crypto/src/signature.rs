@@ -1,8 +1,12 @@
-//! Signatures with the keys of certificates (Ed25519). Metadata servers sign checkpoints of the
-//! audit trail. What TLS signs begins with 64 spaces, so neither can be taken for the other.
+//! Signatures with the keys of certificates (Ed25519). Metadata servers sign votes and checkpoints
+//! of the audit trail, and clients their writes. What TLS signs begins with 64 spaces, so none of
+//! these can be taken for that.
+
+use std::sync::Arc;
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 use dfs_common::Cause;
+use dfs_common::wire::warrant::{Deed, Signature, Warrant};
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -34,6 +38,19 @@ impl Signer {
     #[must_use]
     pub fn sign(&self, message: &[u8]) -> Vec<u8> {
         self.key.sign(message).as_ref().to_vec()
+    }
+
+    /// Asks the members of a chain for this.
+    #[must_use]
+    pub fn warrant(&self, deed: Deed) -> Arc<Warrant> {
+        let signature = Signature {
+            certificate: self.certificate.to_vec(),
+            bytes: self.sign(&deed.0),
+        };
+        Arc::new(Warrant {
+            range: None,
+            signatures: vec![signature],
+        })
     }
 
     /// In DER. It contains the key that verifies the signatures.

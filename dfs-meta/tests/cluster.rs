@@ -78,6 +78,7 @@ impl Cluster {
             names: [].into(),
             byzantine: false,
             confirm_reads: false,
+            sign_writes: false,
         };
         for id in 1..=3 {
             let own = directory.path().join(format!("meta-{id}.credentials"));

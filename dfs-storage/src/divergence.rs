@@ -15,7 +15,7 @@ use dfs_common::wire::storage::{BlockCondition, BlockRun, ChunkState, Remembered
 use dfs_common::{BlockIndex, ChunkVersion, Level};
 
 /// Blocks in one write to the chain; with their seals they fit into 1 MiB.
-const MAX_BLOCKS: u32 = 128;
+pub(crate) const MAX_BLOCKS: u32 = 128;
 
 /// Consecutive blocks of one of the member's mutations that have to be written to the chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +38,16 @@ pub struct Findings {
 /// Compares a returning member's state of a chunk with the chain's.
 #[must_use]
 pub fn compare(member: &ChunkState, chain: &ChunkState) -> Findings {
+    compare_where(member, chain, |_| true)
+}
+
+/// The same for a member that is not believed: whatever would replace a block is a conflict.
+#[must_use]
+pub fn compare_unproven(member: &ChunkState, chain: &ChunkState) -> Findings {
+    compare_where(member, chain, ChunkVersion::is_none)
+}
+
+fn compare_where(member: &ChunkState, chain: &ChunkState, may_replace: fn(ChunkVersion) -> bool) -> Findings {
     let mut findings = Findings::default();
     let (its, chains) = (member.vector(), chain.vector());
     for run in &member.runs {
@@ -53,7 +63,7 @@ pub fn compare(member: &ChunkState, chain: &ChunkState) -> Findings {
             }
             // A hole has no version; the last mutation that cut the chunk stands in for it.
             let last = if there.is_none() { chain.memory.trimmed } else { there };
-            if its.has(last) {
+            if its.has(last) && may_replace(there) {
                 let condition = BlockCondition {
                     block: BlockIndex(block),
                     version: there,

@@ -179,6 +179,7 @@ impl Head {
             cut: CutEpoch(cut),
             mutation,
             volume: dfs_common::VolumeId::DEFAULT,
+            warrant: None,
         };
         self.step(Input::Mutate {
             waiter,
@@ -208,6 +209,7 @@ impl Head {
             cut: CutEpoch(cut),
             session: SessionId(3),
             volume: dfs_common::VolumeId::DEFAULT,
+            warrant: None,
         });
         self.run();
         match self.answer(waiter).unwrap() {

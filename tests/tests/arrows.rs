@@ -35,10 +35,21 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("dfs-metrics", &["dfs-common"]),
     ("dfs-tasks", &["dfs-common"]),
     ("dfs-disk", &["dfs-common", "dfs-metrics"]),
-    ("dfs-net", &["dfs-common", "dfs-bft", "dfs-crypto", "dfs-metrics", "dfs-tasks"]),
+    (
+        "dfs-net",
+        &["dfs-common", "dfs-bft", "dfs-crypto", "dfs-metrics", "dfs-tasks"],
+    ),
     (
         "dfs-consensus",
-        &["dfs-common", "dfs-bft", "dfs-crypto", "dfs-metrics", "dfs-tasks", "dfs-disk", "dfs-net"],
+        &[
+            "dfs-common",
+            "dfs-bft",
+            "dfs-crypto",
+            "dfs-metrics",
+            "dfs-tasks",
+            "dfs-disk",
+            "dfs-net",
+        ],
     ),
     (
         "dfs-keys",

@@ -7,10 +7,12 @@
 //! cut.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::{MutateRequest, Mutation, StorageResponse};
+use dfs_common::wire::warrant::Warrant;
 use dfs_common::{ChunkId, ChunkIndex, CutEpoch, DataId, Epoch, Error, Level, RequestId, SessionId, VolumeId};
 
 use super::pending::Waiter;
@@ -32,7 +34,7 @@ impl ReplicaCore {
         epoch: Epoch,
         waiter: WaiterId,
         (data_ids, from, cut): (&[DataId], ChunkIndex, CutEpoch),
-        (session, volume): (SessionId, VolumeId),
+        (session, volume, warrant): (SessionId, VolumeId, Option<Arc<Warrant>>),
         store: &dyn StoreView,
     ) {
         let admitted = self
@@ -59,6 +61,7 @@ impl ReplicaCore {
                 waiter,
                 cut,
                 volume,
+                warrant,
                 left: chunks.into_iter().collect(),
                 under_way: 0,
                 removed: 0,
@@ -88,7 +91,7 @@ impl ReplicaCore {
             let Some(chunk) = range.left.pop_front() else {
                 return;
             };
-            let (cut, volume) = (range.cut, range.volume);
+            let (cut, volume, warrant) = (range.cut, range.volume, range.warrant.clone());
             if !self.is_removed_by(cut, chunk, store) {
                 continue;
             }
@@ -116,6 +119,7 @@ impl ReplicaCore {
                 cut,
                 mutation: Mutation::Remove,
                 volume,
+                warrant,
             };
             self.stage_at_head(now, request, Bytes::new(), Waiter::Range(job), store);
         }

@@ -109,6 +109,7 @@ impl Input {
                 cut,
                 session,
                 volume,
+                warrant,
                 ..
             } => Self::RemoveRange {
                 epoch,
@@ -118,6 +119,7 @@ impl Input {
                 cut,
                 session,
                 volume,
+                warrant,
             },
             StorageRequest::FileEnd { data, from, .. } => Self::FileEnd {
                 epoch,

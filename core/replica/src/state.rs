@@ -1,9 +1,11 @@
 //! The state of one replica. The other modules are the operations on it, one subject each.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::{ForwardRequest, StorageResponse};
+use dfs_common::wire::warrant::Warrant;
 use dfs_common::{ChainId, ChainInfo, ChunkId, ChunkVersion, CutEpoch, Epoch, Error, Level, Rest, StorageId, VolumeId};
 
 use super::effect::Effect;
@@ -117,6 +119,7 @@ pub(super) struct RangeJob {
     pub(super) waiter: WaiterId,
     pub(super) cut: CutEpoch,
     pub(super) volume: VolumeId,
+    pub(super) warrant: Option<Arc<Warrant>>,
     pub(super) left: VecDeque<ChunkId>,
     pub(super) under_way: usize,
     pub(super) removed: u64,

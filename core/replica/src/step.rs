@@ -44,7 +44,15 @@ impl ReplicaCore {
                 cut,
                 session,
                 volume,
-            } => self.remove_range(now, epoch, waiter, (&data_ids, from, cut), (session, volume), store),
+                warrant,
+            } => self.remove_range(
+                now,
+                epoch,
+                waiter,
+                (&data_ids, from, cut),
+                (session, volume, warrant),
+                store,
+            ),
             Input::FileEnd {
                 epoch,
                 waiter,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dfs_common::wire::storage::{FileRuns, ForwardRequest, InstallPart, MutateRequest, RunsWanted, StorageResponse};
+use dfs_common::wire::warrant::Warrant;
 use dfs_common::{
     BlockIndex, ChainId, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, Error, HybridClock,
     Level, LiveSnapshots, RequestId, SessionId, SnapshotSlot, StorageId, Timestamp, VolumeId,
@@ -120,6 +121,7 @@ pub enum Input {
         cut: CutEpoch,
         session: SessionId,
         volume: VolumeId,
+        warrant: Option<Arc<Warrant>>,
     },
     FileEnd {
         epoch: Epoch,

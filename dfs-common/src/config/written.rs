@@ -97,6 +97,7 @@ impl From<HostPort> for String {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "the switches of a file")]
 pub(super) struct WrittenConfig {
     cluster: String,
     credentials: PathBuf,
@@ -108,6 +109,8 @@ pub(super) struct WrittenConfig {
     byzantine: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     confirm_reads: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    sign_writes: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     node: Option<NodeSection>,
     meta: Vec<WrittenServer>,
@@ -135,6 +138,7 @@ impl From<WrittenConfig> for ClusterConfig {
             follow_moves: written.follow_moves,
             byzantine: written.byzantine,
             confirm_reads: written.confirm_reads,
+            sign_writes: written.sign_writes,
         };
         for (role, group) in [(Role::Meta, written.meta), (Role::Keys, written.keys)] {
             for server in group {
@@ -164,6 +168,7 @@ impl From<ClusterConfig> for WrittenConfig {
             follow_moves: config.follow_moves,
             byzantine: config.byzantine,
             confirm_reads: config.confirm_reads,
+            sign_writes: config.sign_writes,
             node: config.node,
             meta,
             keys,

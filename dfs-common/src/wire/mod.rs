@@ -44,6 +44,7 @@ pub mod transaction;
 pub mod trash;
 pub mod update;
 pub mod usage;
+pub mod warrant;
 mod write_commit;
 
 use std::fmt;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::snapshots::{SnapshotSpace, WrittenQuery};
+use super::warrant::{Deed, Warrant};
 use crate::access::Capability;
 use crate::cut::CutEpoch;
 use crate::error::Error;
@@ -75,6 +76,14 @@ pub struct MutateRequest {
     pub mutation: Mutation,
     /// The file's volume, whose snapshots must keep what the mutation replaces.
     pub volume: VolumeId,
+    /// `None` unless writes are signed.
+    pub warrant: Option<Arc<Warrant>>,
+}
+
+impl MutateRequest {
+    pub fn deed(&self, payload: &[u8]) -> Result<Deed, Error> {
+        Deed::of_mutation(&(self.chunk, self.id, self.cut, &self.mutation), payload)
+    }
 }
 
 /// One hop down the chain. The head has decided on the mutation; the other members only apply it.
@@ -138,6 +147,7 @@ pub enum StorageRequest {
         cut: CutEpoch,
         session: SessionId,
         volume: VolumeId,
+        warrant: Option<Arc<Warrant>>,
     },
     /// Where the data at or after chunk `from` ends on this chain. The head answers,
     /// because it has every acknowledged write, and waits until its successor has the same data.

@@ -188,6 +188,14 @@ impl ByzantineConsensus {
     }
 }
 
+impl ByzantineConsensus {
+    /// Whether messages of this kind belong to this engine, and not to Raft.
+    #[must_use]
+    pub const fn sends(kind: u8) -> bool {
+        kind >= KIND_MESSAGES
+    }
+}
+
 #[async_trait]
 impl Consensus for ByzantineConsensus {
     async fn propose(&self, command: Vec<u8>, deadline: Duration) -> Result<Vec<u8>, ConsensusError> {

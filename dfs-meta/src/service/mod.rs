@@ -33,7 +33,6 @@ mod wire;
 
 pub use clock::Moment;
 pub use data_directory::check_format;
-pub use dfs_consensus::Conviction;
 pub use error::StartError;
 pub use leader::{Leases, Moves, Quorum, Survey, Weights};
 pub use server::{MetaOptions, MetaServer};

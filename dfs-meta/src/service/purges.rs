@@ -37,3 +37,31 @@ impl Purges {
         (now.duration_since(*purged) >= AGAIN_AFTER).then_some(data_ids)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn purged_files_are_removed_once_more_when_their_capabilities_have_ended() {
+        let start = Instant::now();
+        let mut purged = Purges::default();
+        let file = |number| {
+            (
+                DataId::numbered(number),
+                Layout::new(dfs_common::layout::FIRST_TABLE, 0),
+                dfs_common::VolumeId::DEFAULT,
+            )
+        };
+        purged.note(start, &[file(7)]);
+        purged.note(start + Duration::from_secs(1), &[file(8)]);
+        assert_eq!(purged.due(start + Duration::from_secs(1)), None);
+        assert_eq!(purged.due(start + AGAIN_AFTER), Some(&[file(7)][..]));
+        purged.done.pop_front();
+        assert_eq!(purged.due(start + AGAIN_AFTER), None);
+        for _ in 0..2 * AGAIN_MAX {
+            purged.note(start, &[file(9)]);
+        }
+        assert_eq!(purged.done.len(), AGAIN_MAX);
+    }
+}

@@ -224,9 +224,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
             state: engine.state,
             long_reads: LongReads::OnOtherThreads,
             routing: engine.machine.routing(),
-            storage: Arc::new(ToStorage {
-                endpoint: base.endpoint.clone(),
-            }),
+            storage: Arc::new(ToStorage::new(&base.endpoint, &options.config).map_err(StartError::Credentials)?),
             damage: base.damage.lock().clone(),
             witness: Some(Arc::new(witness)),
             key_reports: KeyReports::new(&options.config),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use dfs_common::config::Pacing;
+use dfs_common::config::{ClusterConfig, Pacing};
 use dfs_common::wire::Lane;
 use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::gateway::GatewayRequest;
@@ -15,7 +15,10 @@ use dfs_common::wire::meta::{MetaRequest, Once, Update, UpdateId};
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::wire::warrant::Deed;
 use dfs_common::{Incarnation, NodeName, Result, StorageId, codec};
+use dfs_consensus::ByzantineConsensus;
+use dfs_crypto::Signer;
 use dfs_metrics::{METADATA, Operation};
 use dfs_net::{Class, Endpoint, Incoming, Outgoing, Service, Weight};
 use dfs_tasks::Span;
@@ -74,6 +77,9 @@ impl Service for Requests {
             | MetaRequest::Hold(_)
             | MetaRequest::Reserve { .. }
             | MetaRequest::AllowInodes(_) => (Class::Short, 1),
+            // Here clients ask every server themselves. Their votes would count as a light client,
+            // for whose sake a mount is delayed.
+            MetaRequest::Consensus { kind, .. } if ByzantineConsensus::sends(*kind) => (Class::Upkeep, 0),
             // Programs cause any number of these, and renewals of leases must not wait for them.
             MetaRequest::WriteLease(request) if !request.wanted.is_empty() => (Class::Short, 0),
             MetaRequest::Read { .. }
@@ -171,7 +177,19 @@ fn check_mode(shared: &Shared, request: &MetaRequest, copies: Option<UpdateId>) 
 /// Calls storage nodes over the control lane.
 #[derive(Debug)]
 pub(super) struct ToStorage {
-    pub(super) endpoint: Endpoint,
+    endpoint: Endpoint,
+    /// `None`: removals are not signed.
+    signer: Option<Signer>,
+}
+
+impl ToStorage {
+    pub(super) fn new(endpoint: &Endpoint, config: &ClusterConfig) -> Result<Self> {
+        let signer = Signer::new(&endpoint.credentials())?;
+        Ok(Self {
+            endpoint: endpoint.clone(),
+            signer: config.signs_writes().then_some(signer),
+        })
+    }
 }
 
 #[async_trait]
@@ -184,7 +202,21 @@ impl StorageCaller for ToStorage {
         deadline: Duration,
     ) -> Result<StorageResponse> {
         let peer = self.endpoint.peer(node.into(), address);
-        let (answer, _) = peer.call(Lane::Control, request, &[], deadline).await?;
+        let mut request = request.clone();
+        if let (
+            Some(signer),
+            StorageRequest::RemoveRange {
+                data_ids,
+                from,
+                cut,
+                warrant,
+                ..
+            },
+        ) = (&self.signer, &mut request)
+        {
+            *warrant = Some(signer.warrant(Deed::of_range(data_ids, *from, *cut)?));
+        }
+        let (answer, _) = peer.call(Lane::Control, &request, &[], deadline).await?;
         Ok(answer)
     }
 

@@ -261,6 +261,7 @@ mod tests {
             cut,
             session: SessionId(5),
             volume: dfs_common::VolumeId::DEFAULT,
+            warrant: None,
         }
     }
 

@@ -18,7 +18,7 @@ use super::blocking::{blocking, moved};
 use super::node::{Chain, Node};
 use super::request_error::RequestError;
 use super::syncer::let_disk_catch_up;
-use super::{scrubber, snapshots};
+use super::{proof, scrubber, snapshots};
 use crate::driver::response;
 use crate::reading::Read;
 use crate::store::{DigestOf, Selection};
@@ -204,14 +204,9 @@ pub(crate) async fn handle(
     let note = |error: &Error| node.refusals.note(peer, error);
     authorize(peer, &request).inspect_err(note)?;
     let quorum = node.network.quorum.as_ref();
-    if let Some(quorum) = quorum.filter(|_| peer.role == Role::Meta)
-        && matches!(
-            request,
-            StorageRequest::RemoveRange { .. } | StorageRequest::Snapshots(_)
-        )
-    {
-        quorum.await_order(peer, &request, deadline).await?;
-    }
+    proof::complete_order(node, peer, &mut request, deadline)
+        .await
+        .inspect_err(note)?;
     if let Some(user) = UserId::of(peer) {
         let key = node.driver.sessions.access_key();
         if let (Some(quorum), StorageRequest::Present(shown)) = (quorum, &mut request) {
@@ -273,6 +268,9 @@ async fn answer(
         }
         return Ok((response, payload));
     }
+    proof::check(node, from, &request, &payload)
+        .await
+        .inspect_err(|error| node.refusals.note(peer, error))?;
     let floor = node.routing().write_floor;
     match &mut request {
         StorageRequest::Mutate(request) => request.level = write_level(request, floor),
@@ -450,6 +448,7 @@ mod tests {
                 cut: CutEpoch::NONE,
                 mutation: Mutation::Remove,
                 volume: dfs_common::VolumeId::DEFAULT,
+                warrant: None,
             };
             write_level(&request, floor)
         };

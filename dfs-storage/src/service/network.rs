@@ -103,6 +103,8 @@ pub(crate) struct NodeNetwork {
     pub(super) machine: Option<Arc<MachineReport>>,
     /// `None`: the leader alone answers.
     pub(super) quorum: Option<super::quorum::Quorum>,
+    /// `None`: writes are not signed.
+    pub(super) notary: Option<super::notary::Notary>,
 }
 
 impl NodeNetwork {
@@ -113,6 +115,7 @@ impl NodeNetwork {
             awaited: Mutex::default(),
             machine: None,
             quorum: None,
+            notary: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! The state that all parts of a storage server share.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{DamageOutcome, FoundBy, StorageRequest, StorageResponse};
-use dfs_common::{ChunkId, Error, ErrorCode, Incarnation, MemberState, Result, RoutingTable, StorageId};
+use dfs_common::{
+    ChainId, ChunkId, Epoch, Error, ErrorCode, Incarnation, MemberState, Result, RoutingTable, StorageId,
+};
 use dfs_replica::{Answer, Input, WaiterId};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -61,6 +64,8 @@ pub(crate) struct Node {
     pub(crate) failed: CancellationToken,
     pub(crate) capabilities: Capabilities,
     pub(crate) refusals: Refusals,
+    /// The chunks that the resync of a chain in one epoch may replace.
+    pub(crate) outdated: Mutex<BTreeMap<(ChainId, Epoch), BTreeSet<ChunkId>>>,
     /// Measures how quick the disk is.
     pub(crate) syncs: Arc<Meter>,
     pub(crate) writes: Meter,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use dfs_common::wire::byzantine::{MEMBERS, QUORUM, WITNESSES};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
 use dfs_common::wire::storage::StorageRequest;
+use dfs_common::wire::warrant::Signature;
 use dfs_common::{AccessKey, Capability, ErrorCode, NodeName, Reason, Result, UserId, codec};
 use dfs_net::GroupLeader;
 use dfs_net::quorum::{Call, ask_all};
@@ -39,13 +40,16 @@ impl Reason for Refusal {
     }
 }
 
+/// When a server has asked, and its signature.
+type Order = (Instant, Option<Signature>);
+
 #[derive(Debug)]
 pub(crate) struct Quorum {
     group: Arc<GroupLeader>,
     /// Each server's own key of capabilities.
     keys: Arc<Mutex<[Option<AccessKey>; MEMBERS]>>,
-    /// For each server, the hashes of what it has asked for, and when.
-    orders: Mutex<BTreeMap<NodeName, LruCache<blake3::Hash, Instant>>>,
+    /// For each server, its orders by their hashes.
+    orders: Mutex<BTreeMap<NodeName, LruCache<blake3::Hash, Order>>>,
     ordered: Notify,
 }
 
@@ -81,21 +85,27 @@ impl Quorum {
         Ok(response)
     }
 
-    /// Waits until three servers have sent this very request.
-    pub(crate) async fn await_order(&self, from: NodeName, request: &StorageRequest, time: Duration) -> Result<()> {
+    /// Waits until three servers have sent this very request, and returns their signatures.
+    pub(crate) async fn await_order(
+        &self,
+        (from, signature): (NodeName, Option<Signature>),
+        request: &StorageRequest,
+        time: Duration,
+    ) -> Result<Vec<Signature>> {
         let (hash, now) = (blake3::hash(&codec::encode(request)?), Instant::now());
         self.orders
             .lock()
             .entry(from)
             .or_insert_with(|| LruCache::new(ORDERS_MAX))
-            .put(hash, now);
+            .put(hash, (now, signature));
         self.ordered.notify_waiters();
-        let has_asked =
-            |orders: &&LruCache<_, Instant>| orders.peek(&hash).is_some_and(|at| at.elapsed() < ORDER_HOLDS);
+        let order =
+            |orders: &LruCache<_, Order>| orders.peek(&hash).filter(|(at, _)| at.elapsed() < ORDER_HOLDS).cloned();
         loop {
             let ordered = self.ordered.notified();
-            if self.orders.lock().values().filter(has_asked).count() >= QUORUM {
-                return Ok(());
+            let orders: Vec<_> = self.orders.lock().values().filter_map(order).collect();
+            if orders.len() >= QUORUM {
+                return Ok(orders.into_iter().filter_map(|(_, signature)| signature).collect());
             }
             // The refusal has to arrive before the caller gives up.
             tokio::time::timeout_at(now + time * 3 / 4, ordered)

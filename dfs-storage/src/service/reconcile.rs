@@ -27,7 +27,7 @@ use dfs_common::{
 
 use super::blocking::blocking;
 use super::node::Node;
-use crate::divergence::{Findings, compare};
+use crate::divergence::{Findings, compare, compare_unproven};
 use crate::store::REMEMBERED_REQUESTS;
 use dfs_replica::{Answer, Input, expect};
 
@@ -75,7 +75,11 @@ impl Pass<'_> {
         let Some(ours) = self.node.store.state(chunk) else {
             return Err(PassError::DamagedHere(chunk).into());
         };
-        let Findings { ahead, both } = compare(&theirs, &ours);
+        let Findings { ahead, both } = if self.node.network.notary.is_some() {
+            compare_unproven(&theirs, &ours)
+        } else {
+            compare(&theirs, &ours)
+        };
         if ahead.is_empty() && both.is_empty() {
             return Ok(());
         }
@@ -302,6 +306,7 @@ impl Pass<'_> {
                 conditions,
             },
             volume: VolumeId::UNKNOWN,
+            warrant: None,
         };
         if head == self.node.id {
             let chain = self.node.driver.chain(self.chain).ok_or(ErrorCode::NotInChain)?;

@@ -67,6 +67,7 @@ impl Running {
             refresh: Notify::new(),
             capabilities: Capabilities::default(),
             refusals: Refusals::default(),
+            outdated: Mutex::default(),
             syncs,
             writes: Meter::default(),
             neighbours: Mutex::default(),

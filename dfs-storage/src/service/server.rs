@@ -92,7 +92,9 @@ impl StorageServer {
             "store opened"
         );
         let data = opened.directory.path().to_path_buf();
-        let mut running = Running::start(opened, owner.id, advertised, network(), options.scrub_bytes_per_s)?;
+        let mut network = network();
+        network.notary = super::notary::Notary::of(&options.config, &credentials)?;
+        let mut running = Running::start(opened, owner.id, advertised, network, options.scrub_bytes_per_s)?;
         if options.capacity_bytes.is_none() {
             running.tasks.spawn(capacity::run(Arc::clone(&running.node), data));
         }

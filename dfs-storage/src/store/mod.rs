@@ -333,11 +333,15 @@ impl ChunkStore {
 
     /// Version of a chunk: `NONE` if it is unknown, the last one if it was removed.
     pub fn version(&self, chunk: ChunkId) -> ChunkVersion {
-        self.log
-            .index
-            .read()
-            .get(chunk)
-            .map_or(ChunkVersion::NONE, |entry| entry.version)
+        let index = self.log.index.read();
+        index.get(chunk).map_or(ChunkVersion::NONE, |entry| entry.version)
+    }
+
+    /// Version of a chunk, unless it is unknown or damaged.
+    pub fn sound_version(&self, chunk: ChunkId) -> Option<ChunkVersion> {
+        let index = self.log.index.read();
+        let entry = index.get(chunk)?;
+        (entry.health == Health::Sound).then_some(entry.version)
     }
 
     /// Version of the mutation that wrote a block; `NONE` for a hole.

@@ -192,6 +192,7 @@ impl World {
                 cut: pending.cut,
                 mutation: mutation.clone(),
                 volume: dfs_common::VolumeId::DEFAULT,
+                warrant: None,
             }),
             (Op::Read { .. }, _) => StorageRequest::Read {
                 chain,
@@ -230,6 +231,7 @@ impl World {
                 cut: pending.cut,
                 session,
                 volume: dfs_common::VolumeId::DEFAULT,
+                warrant: None,
             },
         }
     }

@@ -66,6 +66,7 @@ pub(super) fn send_payloads(target: &Target, at_once: usize, stop: &Stop) -> any
             conditions: Vec::new(),
         },
         volume: dfs_common::VolumeId::DEFAULT,
+        warrant: None,
     });
     let payload = Bytes::from(vec![0; BLOCKS * (BLOCK_SIZE_BYTES + SEAL_SIZE_BYTES)]);
     ask_endlessly::<_, StorageResponse>(target, &target.servers("storage")?, at_once, (request, payload), stop)

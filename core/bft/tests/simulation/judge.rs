@@ -18,8 +18,11 @@ pub(crate) struct Judge {
     /// The highest value of the counter that a client has been told.
     pub(crate) acknowledged: u64,
     pub(crate) has_convicted: bool,
+    /// Only safety could be checked.
+    pub(crate) had_two_faults: bool,
 }
 
+#[expect(clippy::fn_params_excessive_bools, reason = "a condition, as in `assert!`")]
 fn check(holds: bool, violation: impl FnOnce() -> String) -> Verdict {
     holds.then_some(()).ok_or_else(violation)
 }

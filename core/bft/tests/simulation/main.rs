@@ -13,6 +13,7 @@ use dfs_common::planted::{self, Bug};
 
 use self::world::World;
 
+#[expect(clippy::disallowed_methods, reason = "how a test is told its seeds")]
 fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
@@ -20,15 +21,17 @@ fn setting(name: &str) -> Option<u64> {
 #[test]
 fn honest_replicas_agree_and_go_on() {
     let seeds = setting("DFS_SEED").map_or_else(|| 0..setting("DFS_SEEDS").unwrap_or(150), |seed| seed..seed + 1);
-    let (count, mut heights, mut bans) = (seeds.end - seeds.start, 0, 0);
+    let (count, mut heights, mut bans, mut excused) = (seeds.end - seeds.start, 0, 0, 0);
     for seed in seeds {
         let judge = World::new(seed)
             .run()
             .unwrap_or_else(|violation| panic!("DFS_SEED={seed}: {violation}"));
         heights += judge.heights();
         bans += u64::from(judge.has_convicted);
+        excused += u64::from(judge.had_two_faults);
     }
-    println!("{count} seeds, {heights} heights, {bans} with a conviction");
+    println!("{count} seeds, {heights} heights, {bans} with a conviction, {excused} stopped by two faults");
+    assert!(excused * 100 <= count, "too few seeds show progress");
     assert!(count < 100 || bans > 0, "no liar was ever convicted");
 }
 

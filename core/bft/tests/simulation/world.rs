@@ -201,6 +201,14 @@ impl World {
             }
             self.take(event)?;
         }
+        // A founder that was cut off from the first blocks may not vote until there are two more.
+        // Next to a server that is banned or has lost its disk, that is a second fault.
+        let is_silent = |node: &Node| !node.replica.votes();
+        let (faulty, others): (Vec<_>, Vec<_>) = self.nodes.iter().partition(|node| node.id == self.faulty);
+        if others.into_iter().any(is_silent) && (self.judge.has_convicted || faulty.into_iter().any(is_silent)) {
+            self.judge.had_two_faults = true;
+            return Ok(self.judge);
+        }
         let heads: Vec<_> = self
             .nodes
             .iter()

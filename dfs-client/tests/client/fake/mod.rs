@@ -193,6 +193,7 @@ impl Cluster {
             names: [].into(),
             byzantine: false,
             confirm_reads: false,
+            sign_writes: false,
         };
         tokio::time::sleep(Duration::from_millis(20)).await;
         Self {

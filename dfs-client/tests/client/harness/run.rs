@@ -252,6 +252,7 @@ pub fn options(label: String) -> ClientOptions {
         names: [].into(),
         byzantine: false,
         confirm_reads: false,
+        sign_writes: false,
     };
     let ring = Keyring::from(&RootKey::from_bytes([3; 32]));
     ClientOptions::new(config, credentials(), ring, label)

@@ -253,6 +253,7 @@ async fn remove_on(shared: &Shared, (chain, volume): (ChainId, VolumeId), data_i
             cut: CutEpoch::GONE,
             session: SessionId::SYSTEM,
             volume,
+            warrant: None,
         };
         // Where the head waits for three servers, one that the others do not follow must go on
         // soon.
@@ -293,28 +294,5 @@ mod tests {
         assert_eq!(window.after, full.last().copied());
         window.examined(&[InodeId(1 << 20)], &BTreeSet::new());
         assert_eq!(window.after, None, "it begins again after the last orphan");
-    }
-
-    #[test]
-    fn purged_files_are_removed_once_more_when_their_capabilities_have_ended() {
-        let start = Instant::now();
-        let mut purged = Purged::default();
-        let file = |number| {
-            (
-                DataId::numbered(number),
-                Layout::new(dfs_common::layout::FIRST_TABLE, 0),
-                dfs_common::VolumeId::DEFAULT,
-            )
-        };
-        purged.note(start, &[file(7)]);
-        purged.note(start + EVERY, &[file(8)]);
-        assert_eq!(purged.due(start + EVERY), None);
-        assert_eq!(purged.due(start + AGAIN_AFTER), Some(&[file(7)][..]));
-        purged.0.pop_front();
-        assert_eq!(purged.due(start + AGAIN_AFTER), None);
-        for _ in 0..2 * AGAIN_MAX {
-            purged.note(start, &[file(9)]);
-        }
-        assert_eq!(purged.0.len(), AGAIN_MAX);
     }
 }

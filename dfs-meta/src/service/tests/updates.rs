@@ -45,6 +45,8 @@ const fn kind(update: &Update) -> usize {
         Update::IssueGatewayToken(_) => 22,
         Update::OpenGatewaySession { .. } => 23,
         Update::SetRate(..) => 24,
+        // It freezes the state for good, so nothing could be sent after it.
+        Update::Convert => 25,
     }
 }
 
@@ -335,7 +337,7 @@ async fn copies_of_every_update_change_nothing_more() {
         sent.gateways().await;
         assert_eq!(sent.kinds, (0..25).collect());
 
-        sent.repeat_all().await;
+        Box::pin(sent.repeat_all()).await;
     };
     tokio::select! { () = Box::pin(work) => {} () = beats => {} }
     world.stop().await;

@@ -168,6 +168,7 @@ async fn a_write_may_depend_on_nothing_having_been_cut() {
                 }],
             ),
             volume: dfs_common::VolumeId::DEFAULT,
+            warrant: None,
         });
         let payload = Bytes::from(vec![7; SEAL_SIZE_BYTES + BLOCK_SIZE_BYTES]);
         let head = cluster.chain().head().unwrap();

@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::service::{Ended, StorageOptions, StorageServer};
 
 mod chains;
+mod liars;
 mod refusals;
 
 const CHAIN: ChainId = ChainId(1);
@@ -206,6 +207,10 @@ fn credentials(ca: &CertificateAuthority, at: &Path, role: Role, number: u64) ->
 
 impl Cluster {
     async fn start() -> Self {
+        Self::start_signing(false).await
+    }
+
+    async fn start_signing(sign_writes: bool) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let cluster = ClusterId([9; 16]);
         let ca = CertificateAuthority::generate(cluster).unwrap();
@@ -244,6 +249,7 @@ impl Cluster {
             names: [].into(),
             byzantine: false,
             confirm_reads: false,
+            sign_writes,
         };
         let mut cluster = Self {
             directory,
@@ -368,6 +374,7 @@ impl Cluster {
                 cut: dfs_common::CutEpoch::NONE,
                 mutation: mutation.clone(),
                 volume: dfs_common::VolumeId::DEFAULT,
+                warrant: None,
             });
             match self
                 .call(chain.head().unwrap(), &request, std::slice::from_ref(&payload))

@@ -2,7 +2,13 @@
 
 use super::*;
 
-fn write_at(chain: &ChainInfo, chunk: ChunkId, session: u64, sequence: u64, cut: CutEpoch) -> (StorageRequest, Bytes) {
+pub(super) fn write_at(
+    chain: &ChainInfo,
+    chunk: ChunkId,
+    session: u64,
+    sequence: u64,
+    cut: CutEpoch,
+) -> (StorageRequest, Bytes) {
     let request = StorageRequest::Mutate(MutateRequest {
         chain: CHAIN,
         epoch: chain.epoch,
@@ -18,11 +24,12 @@ fn write_at(chain: &ChainInfo, chunk: ChunkId, session: u64, sequence: u64, cut:
         cut,
         mutation: write(0, 1, Vec::new()),
         volume: dfs_common::VolumeId::DEFAULT,
+        warrant: None,
     });
     (request, Bytes::from(vec![7; SEAL_SIZE_BYTES + BLOCK_SIZE_BYTES]))
 }
 
-fn remove_range(chain: &ChainInfo, chunk: ChunkId, session: SessionId, cut: CutEpoch) -> StorageRequest {
+pub(super) fn remove_range(chain: &ChainInfo, chunk: ChunkId, session: SessionId, cut: CutEpoch) -> StorageRequest {
     StorageRequest::RemoveRange {
         chain: CHAIN,
         epoch: chain.epoch,
@@ -31,6 +38,7 @@ fn remove_range(chain: &ChainInfo, chunk: ChunkId, session: SessionId, cut: CutE
         cut,
         session,
         volume: dfs_common::VolumeId::DEFAULT,
+        warrant: None,
     }
 }
 
@@ -52,7 +60,12 @@ fn read_at(chain: &ChainInfo, chunk: ChunkId, level: Level, session: u64) -> Sto
 impl Cluster {
     /// Retries until the answer is final, as a client does: on a busy machine a lease may lapse for
     /// a moment.
-    async fn ask(&self, to: StorageId, request: &StorageRequest, payload: &[Bytes]) -> Result<StorageResponse> {
+    pub(super) async fn ask(
+        &self,
+        to: StorageId,
+        request: &StorageRequest,
+        payload: &[Bytes],
+    ) -> Result<StorageResponse> {
         let start = Instant::now();
         loop {
             match self.call(to, request, payload).await {

@@ -4,7 +4,7 @@ use dfs_tests::DevCluster;
 
 use super::script;
 
-/// `twin NAME` starts a second process as the primary NAME, and tells another server that it is there.
+/// `twin NAME` starts a second process as the primary NAME, and points another server at it.
 pub(super) const TWINS: &str = r#"
 primary() { dfs status -o json | jq -r '.meta.leader'; }
 healthy() { soon dfs health; }
@@ -49,7 +49,7 @@ says 'no metadata server is banned' dfs meta evidence
 for attempt in 1 2 3; do P=$(primary); twin $P; PATIENCE=5 raised META_BANNED && break; kill $TWIN; done
 says "$P has signed two statements" dfs health detail; says "$P.*byzantine" dfs risk --live
 echo during >> $M/f; sync $M/f
-proof=$(dfs audit search --action ban-meta | grep -o 'proof [0-9a-f]*' | cut -d' ' -f2)
+proof=$(dfs audit search | grep -o 'proof [0-9a-f]*' | cut -d' ' -f2)
 DFS_CLUSTER=/none says "$P .* proposal" dfs meta evidence --authority $D/credentials/ca.pem --proof $proof
 fails 'proves nothing' dfs meta evidence --proof ${proof:0:40}$(tr 0-9a-f 1-9a-f0 <<< ${proof:40:2})${proof:42}
 kill $TWIN; stop $P; kill -CONT $SPARE; cleared META_BANNED; healthy

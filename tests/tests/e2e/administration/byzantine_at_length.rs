@@ -39,10 +39,10 @@ done
 [ $(sort -n *.ms | tail -1) -lt 1000 ]
 "#;
 
-const DEMONSTRATION: &str = r#"
+const DEMONSTRATION: &str = r"
 dfs plan demo --data $D | tee timeline
 grep -q '^byzantine .* 0 of' timeline; grep -q 'signed a proposal' timeline
-"#;
+";
 
 const SNAPSHOTS: &str = r#"
 for n in 1 2 3 4; do

@@ -13,6 +13,7 @@ use dfs_common::wire::lease::{Grant, LeaseRun, LeasedAnswer, LeasedRequest, Reca
 use dfs_common::wire::meta::{HeartbeatAnswer, LiveSessions, MetaRequest, MetaResponse};
 use dfs_common::wire::snapshots::PauseId;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::wire::warrant::Deed;
 use dfs_common::{
     ChunkId, ChunkIndex, CutEpoch, DataId, ErrorCode, MetaId, Result, Role, RoutingTable, RoutingVersion, SessionId,
     StorageId, Timestamp, Timing, VolumeId, codec,
@@ -91,6 +92,7 @@ async fn try_to_purge(liar: &Endpoint, config: &ClusterConfig, table: &RoutingTa
         let chore = MetaRequest::Chore(codec::encode(&(1_u32, vec![inode])).unwrap());
         let _ = others.ask_one::<MetaResponse>(server, &chore, DEADLINE).await;
     }
+    let signer = dfs_crypto::Signer::new(&liar.credentials()).unwrap();
     for chain in table.chains.values() {
         let request = StorageRequest::RemoveRange {
             chain: chain.id,
@@ -100,6 +102,9 @@ async fn try_to_purge(liar: &Endpoint, config: &ClusterConfig, table: &RoutingTa
             cut: CutEpoch::GONE,
             session: SessionId::SYSTEM,
             volume: VolumeId::DEFAULT,
+            warrant: Some(
+                signer.warrant(Deed::of_range(&[DataId::numbered(inode)], ChunkIndex(0), CutEpoch::GONE).unwrap()),
+            ),
         };
         let head = chain.head().unwrap();
         let head = liar.peer(head.into(), table.address(head).unwrap());

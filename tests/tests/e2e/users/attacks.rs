@@ -383,6 +383,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         cut: CutEpoch::NONE,
         mutation: Mutation::Remove,
         volume: dfs_common::VolumeId::DEFAULT,
+        warrant: None,
     });
     let from = ChunkIndex(0);
     let remove = |cut| StorageRequest::RemoveRange {
@@ -393,6 +394,7 @@ fn a_user_with_valid_credentials_gets_nothing_of_others() {
         cut,
         session,
         volume: dfs_common::VolumeId::DEFAULT,
+        warrant: None,
     };
     for (what, request) in [
         ("remove a chunk", overwrite),
@@ -481,6 +483,7 @@ fn a_chunk_is_changed_only_through_its_own_chain() {
                 cut: CutEpoch::NONE,
                 mutation: Mutation::Remove,
                 volume: dfs_common::VolumeId::DEFAULT,
+                warrant: None,
             });
             assert_eq!(it.storage(&request, &[]), Err(ErrorCode::Unauthorized), "chain {chain}");
         }
