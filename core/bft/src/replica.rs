@@ -25,6 +25,10 @@ const THIRD_MS: u64 = 1_000;
 /// Messages of one server for later heights or rounds that are kept.
 const EARLY_MAX: usize = 16;
 
+/// Heights for which a server's word is kept. It sends many decisions at once, and a second server
+/// the same.
+const CLAIMS_MAX: u64 = 1_024;
+
 /// Readings of the clocks.
 #[derive(Clone, Copy, Debug)]
 pub struct Now {
@@ -59,8 +63,8 @@ pub struct Resumed {
 struct Peer {
     decided: Option<u64>,
     may_wish_ms: u64,
-    /// The block that it says was decided at the present height.
-    claims: Option<Hash>,
+    /// The blocks that it says were decided, from the present height on.
+    claims: BTreeMap<u64, Hash>,
     early: Vec<Message>,
 }
 
@@ -272,18 +276,26 @@ impl Replica {
 
     /// Two servers' word is proof too. Old precommits may be of machines that were replaced since.
     fn hear_decision(&mut self, now: Now, from: MetaId, decision: Arc<Decision>) {
-        let height = self.head.height + 1;
-        if decision.block.height != height || self.silent_until.is_none() || decision.precommits.len() > MEMBERS {
+        let height = decision.block.height;
+        let is_ahead = (1..=CLAIMS_MAX).contains(&height.saturating_sub(self.head.height));
+        if !is_ahead || self.silent_until.is_none() || decision.precommits.len() > MEMBERS {
             return;
         }
-        let hash = Some(decision.block.hash());
-        self.peers.entry(from).or_default().claims = hash;
+        let hash = decision.block.hash();
+        self.peers.entry(from).or_default().claims.insert(height, hash);
+        if height > self.head.height + 1 {
+            return;
+        }
+        let witnesses = self
+            .peers
+            .values()
+            .filter(|peer| peer.claims.get(&height) == Some(&hash));
         let round = decision.precommits.first().map_or(0, |vote| vote.what.round);
-        if self.peers.values().filter(|peer| peer.claims == hash).count() >= WITNESSES
+        if witnesses.count() >= WITNESSES
             || planted::is(Bug::DecisionUnproven)
             || self.group.certifies(
                 &decision.precommits,
-                Statement::vote(height, round, Phase::Precommit, hash),
+                Statement::vote(height, round, Phase::Precommit, Some(hash)),
             )
         {
             self.decide(now, decision);
@@ -440,7 +452,7 @@ impl Replica {
         self.rounds = Rounds::new(self.group.clone(), block.height + 1, block.author);
         (self.timers, self.height_began_ms, self.repeat_ms) = ((0, BTreeMap::new()), now.ms, now.ms + AGAIN_MS);
         for peer in self.peers.values_mut() {
-            peer.claims = None;
+            peer.claims.remove(&block.height);
         }
         self.take_early(now);
     }

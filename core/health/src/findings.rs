@@ -19,7 +19,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.0.push(Finding::no_leader());
     }
     for (&id, server) in &status.meta {
-        found.metadata_server(id, server);
+        found.metadata_server(id, server, status);
     }
     for (&id, node) in &status.storage {
         found.presence(id, node, status.routing.nodes.get(&id));
@@ -157,13 +157,18 @@ impl Findings {
         }
     }
 
-    fn metadata_server(&mut self, id: MetaId, server: &MetaStatus) {
+    fn metadata_server(&mut self, id: MetaId, server: &MetaStatus, status: &ClusterStatus) {
         let name = NodeName::from(id).to_string();
         if !server.alive {
+            let or = if status.byzantine {
+                ", or is still catching up"
+            } else {
+                ""
+            };
             self.add(
                 HealthCode::MetaDown,
                 &name,
-                format!("{name} ({}) does not answer", server.address),
+                format!("{name} ({}) does not answer{or}", server.address),
                 format!("start it, or read its log: dfs machine start, or dfs meta --config nodes/{name}/node.toml"),
             );
         }

@@ -27,7 +27,8 @@ pub(super) struct Progress {
     pub(super) height: u64,
     /// The lowest height that it can send to others.
     pub(super) first_height: u64,
-    pub(super) votes: bool,
+    /// It has caught up, votes and answers requests.
+    pub(super) takes_part: bool,
     pub(super) stopped: Option<String>,
 }
 
@@ -77,7 +78,7 @@ impl Greetings {
             port_taken: self.transport.is_port_taken(),
             panics: dfs_tasks::recent(),
             farthest: self.transport.farthest(),
-            joining: !progress.votes,
+            joining: !progress.takes_part,
             service: self.options.service_report.lock().clone(),
         }
     }

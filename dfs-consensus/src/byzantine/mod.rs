@@ -252,7 +252,7 @@ impl Consensus for ByzantineConsensus {
             last_log_index: Some(progress.height),
             last_applied_index: Some(progress.height),
             snapshot_index: self.transfer.offer().map(|offer| offer.height),
-            joining: !progress.votes,
+            joining: !progress.takes_part,
             stopped: progress.stopped.clone(),
             ..self.greetings.status(&progress)
         }

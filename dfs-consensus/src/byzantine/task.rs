@@ -302,7 +302,7 @@ impl Task {
         let progress = Progress {
             height,
             first_height: self.journal.first_height(),
-            votes,
+            takes_part: matches!(self.standing, Standing::Serving(_)),
             stopped: None,
         };
         self.progress

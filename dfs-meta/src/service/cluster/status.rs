@@ -197,6 +197,13 @@ fn keepers(shared: &Shared, sessions: &BTreeMap<SessionId, InodeId>) -> Result<V
     Ok(keepers.take(KEEPERS_MAX).collect())
 }
 
+/// In Byzantine mode, a server that catches up is the one fault that the group tolerates.
+fn is_alive(shared: &Shared, engine: &dfs_consensus::ConsensusStatus, id: MetaId) -> bool {
+    let takes_part = engine.self_reports.get(&id).is_some_and(|report| !report.joining);
+    engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS)
+        && (takes_part || shared.byzantine.is_none())
+}
+
 pub(crate) async fn answer(shared: &Arc<Shared>) -> Result<MetaResponse> {
     let status = of_cluster(shared).await?;
     Ok(MetaResponse::Status(Box::new(status)))
@@ -215,7 +222,7 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
                 address,
                 matched_log_index: engine.matched.get(&id).copied().flatten(),
                 room: engine.self_reports.get(&id).map(|report| report.room),
-                alive: id == shared.me || engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS),
+                alive: id == shared.me || is_alive(shared, &engine, id),
             };
             (id, status)
         })

@@ -1,0 +1,323 @@
+//! A metadata server that lies to mounts, storage nodes, key servers and its own group.
+
+mod lies;
+mod relay;
+
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use dfs_common::config::ClusterConfig;
+use dfs_common::wire::Lane;
+use dfs_common::wire::byzantine::Outvoted;
+use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update, UpdateId};
+use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::wire::warrant::Deed;
+use dfs_common::{
+    CertificateIssue, ChunkId, ChunkIndex, CutEpoch, DataId, MetaId, NodeName, Role, RoutingTable, SessionId,
+    StorageId, VolumeId, codec,
+};
+use dfs_crypto::{CertificateAuthority, Credentials, Signer};
+use dfs_net::{CancellationToken, Endpoint, GroupLeader};
+use dfs_tests::DevCluster;
+use tokio::runtime::Runtime;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use self::lies::Lie;
+use self::relay::Relay;
+use super::{long_script, script};
+
+const DEADLINE: Duration = Duration::from_secs(10);
+const ATTEMPT: Duration = Duration::from_millis(300);
+const LIAR: MetaId = MetaId(1);
+
+#[derive(Clone, Copy, Debug)]
+enum Place {
+    Primary,
+    Backup,
+}
+
+const MOVE_ASIDE: &str = r#"
+seq 300000 > $M/kept; sync $M/kept; stop meta-1
+sed -i "s/^listen = .*/listen = \"127.0.0.1:$(port)\"/" $D/nodes/meta-1/node.toml
+"#;
+
+/// `primary is` or `primary isnt` makes the primary change until that holds for the liar.
+const PRIMARY: &str = r#"
+leader() { dfs status -o json | jq -r .meta.leader; }
+isnt() { [ $1 != $2 ]; }
+primary() {
+    soon dfs health
+    until P=$(leader); $1 $P meta-1 2> /dev/null; do P=$(pid $P); kill -STOP $P; touch $M/turn; sync $M/turn; kill -CONT $P; soon dfs health; done
+}
+"#;
+
+/// Each step sees the one before it, which another mount has made.
+const WORK: &str = r#"
+mkdir two user; dfs mount two
+dfs user add alice --uid 2001 --to alice > /dev/null; mkdir $M/v; chown 2001 $M/v; dfs mount --cluster alice/cluster.toml user
+for n in {1..20}; do
+    echo $n > $M/n; is "$(cat two/n)" $n; mv two/n two/m; [ ! -e $M/n ]
+    echo $n >> user/v/log; echo $n >> two/v/log
+done
+is "$(cat user/v/log)" "$(seq 20 | sed p)"; [ $(($(stat -c %Y $M/m) - $(date +%s))) -le 5 ]
+"#;
+
+const ROTATION: &str = "dfs keys rotate / --wait > /dev/null";
+
+const CATCH_UP: &str = r#"
+for n in 4 3 2 1; do sed -i 's/^\[node\]/&\nsnapshot_every = 100/' $D/nodes/meta-$n/node.toml; stop meta-$n; start meta-$n; soon dfs health; done
+for n in {1..400}; do echo $n > $M/f; sync $M/f; done
+stop meta-4; rm -rf $D/nodes/meta-4/data; start meta-4; soon grep -q 'replaced by a snapshot' $D/log/meta-4.log; soon dfs health
+"#;
+
+const NOTHING_LOST: &str = r#"
+cmp <(seq 300000) $M/kept; cmp <(seq 300000) <(anew cat kept); is "$(anew cat v/log | wc -l)" 40
+dfs session -o json | jq -e 'any(.. | objects; .session == 1)' > /dev/null
+"#;
+
+const SPEED: &str = r#"
+python3 - $(mktemp -dp $M) <<'END'
+import os, sys, time
+os.chdir(sys.argv[1]); took, began = [], time.monotonic()
+for n in range(1500):
+    start = time.monotonic()
+    file = os.open(str(n), os.O_CREAT | os.O_WRONLY); os.write(file, b"x" * 4096); os.fsync(file); os.close(file)
+    took.append(time.monotonic() - start)
+print(f"{len(took) / (time.monotonic() - began):.0f} files a second, p99 {sorted(took)[len(took) * 99 // 100] * 1000:.1f} ms")
+END
+"#;
+
+struct Stage {
+    relay: Arc<Relay>,
+    liar: Endpoint,
+    config: ClusterConfig,
+    runtime: Runtime,
+    cluster: DevCluster,
+}
+
+impl Stage {
+    fn new(cluster: DevCluster) -> Self {
+        script(&cluster, MOVE_ASIDE);
+        let read = |path| toml::from_str::<ClusterConfig>(&fs::read_to_string(path).unwrap()).unwrap();
+        let own = cluster.data.join("nodes/meta-1");
+        let config = read(cluster.config());
+        let hidden: SocketAddr = read(own.join("node.toml")).node.unwrap().listen;
+        let relay = Arc::new(Relay {
+            authority: CertificateAuthority::load(&cluster.data.join("ca")).unwrap(),
+            real: (LIAR.into(), hidden),
+            lies: Mutex::default(),
+            told: AtomicU64::new(0),
+            capability: Mutex::default(),
+            callers: Mutex::default(),
+        });
+        let (stolen, runtime) = (
+            Credentials::load(&own.join("credentials")).unwrap(),
+            Runtime::new().unwrap(),
+        );
+        let (_, address) = config.meta_addresses().find(|&(id, _)| id == LIAR).unwrap();
+        let liar = runtime
+            .block_on(async { Endpoint::bind(&stolen, address).await })
+            .unwrap();
+        let (serving, service) = (liar.clone(), Arc::clone(&relay));
+        runtime.spawn(async move { serving.serve(service, CancellationToken::new()).await });
+        cluster.start("meta-1");
+        Self {
+            relay,
+            liar,
+            config,
+            runtime,
+            cluster,
+        }
+    }
+
+    fn tell(&self, lies: &[Lie], place: Place) {
+        let test = match place {
+            Place::Primary => "is",
+            Place::Backup => "isnt",
+        };
+        script(&self.cluster, &format!("{PRIMARY}primary {test}"));
+        *self.relay.lies.blocking_lock() = lies.to_vec();
+    }
+
+    fn group(&self, endpoint: &Endpoint) -> Arc<GroupLeader> {
+        Arc::new(GroupLeader::new(endpoint.clone(), Role::Meta, self.config.meta_addresses()).unwrap())
+    }
+
+    async fn ask_as_host(&self, request: &MetaRequest) -> MetaResponse {
+        let (host, _) = self
+            .relay
+            .caller(NodeName::new(Role::Client, 1), CertificateIssue(0))
+            .await;
+        self.group(&host)
+            .ask_quorum(request, Instant::now() + DEADLINE)
+            .await
+            .unwrap()
+    }
+
+    async fn routing(&self) -> RoutingTable {
+        let MetaResponse::Status(status) = self.ask_as_host(&MetaRequest::Status).await else {
+            panic!("no status")
+        };
+        status.routing
+    }
+
+    /// Asks the other servers for a chore of this kind, with one number in its list.
+    async fn suggest(&self, kind: u32, number: u64) {
+        let (group, chore) = (
+            self.group(&self.liar),
+            MetaRequest::Chore(codec::encode(&(kind, vec![number])).unwrap()),
+        );
+        for server in group.ids() {
+            let _ = group.ask_one::<MetaResponse>(server, &chore, ATTEMPT).await;
+        }
+    }
+
+    async fn assert_refused(
+        &self,
+        from: &Endpoint,
+        (table, node): (&RoutingTable, StorageId),
+        request: &StorageRequest,
+    ) {
+        let node = from.peer(node.into(), table.address(node).unwrap());
+        let answer = node
+            .call::<_, StorageResponse>(Lane::Control, request, &[], ATTEMPT)
+            .await;
+        assert!(
+            matches!(answer, Err(_) | Ok((StorageResponse::Failed(_), _))),
+            "{answer:?}"
+        );
+        self.relay.told.fetch_add(1, Ordering::Relaxed);
+    }
+
+    async fn purge(&self) {
+        let (inode, table) = (
+            fs::metadata(self.cluster.mount.join("kept")).unwrap().ino(),
+            self.routing().await,
+        );
+        self.suggest(1, inode).await;
+        // The file has one of these, whether its directory was held or not.
+        let of_session = (0..4).map(|number| DataId {
+            origin: SessionId(1),
+            number,
+        });
+        let data_ids: Vec<_> = of_session.chain([DataId::numbered(inode)]).collect();
+        let (from, cut) = (ChunkIndex(0), CutEpoch::GONE);
+        let warrant = Signer::new(&self.liar.credentials())
+            .unwrap()
+            .warrant(Deed::of_range(&data_ids, from, cut).unwrap());
+        for chain in table.chains.values() {
+            let request = StorageRequest::RemoveRange {
+                chain: chain.id,
+                epoch: chain.epoch,
+                data_ids: data_ids.clone(),
+                from,
+                cut,
+                session: SessionId::SYSTEM,
+                volume: VolumeId::DEFAULT,
+                warrant: Some(Arc::clone(&warrant)),
+            };
+            self.assert_refused(&self.liar, (&table, chain.head().unwrap()), &request)
+                .await;
+        }
+    }
+
+    async fn evict(&self) {
+        let (_, real) = self
+            .relay
+            .caller(NodeName::new(Role::Admin, 1), CertificateIssue(0))
+            .await;
+        let (request, id) = (
+            Update::EvictSession(SessionId(1)).once(),
+            [UpdateId::fresh().0.to_vec().into()],
+        );
+        let answer = real
+            .call::<_, MetaResponse>(Lane::Control, &request, &id, DEADLINE)
+            .await;
+        assert!(matches!(answer, Ok((MetaResponse::Failed(_), _))), "{answer:?}");
+        self.relay.told.fetch_add(1, Ordering::Relaxed);
+    }
+
+    async fn present_alone(&self) {
+        let (user, capability) = self.relay.capability.lock().await.unwrap();
+        let (user, _) = self.relay.caller(user, CertificateIssue(0)).await;
+        let request = StorageRequest::Present(vec![capability; 3]);
+        self.assert_refused(&user, (&self.routing().await, StorageId(1)), &request)
+            .await;
+    }
+
+    fn play(&self, lies: &[Lie], place: Place) {
+        self.tell(lies, place);
+        script(&self.cluster, WORK);
+        for lie in lies {
+            match lie {
+                Lie::Purge => self.runtime.block_on(self.purge()),
+                Lie::Command => self.runtime.block_on(self.evict()),
+                Lie::Observation => self.runtime.block_on(self.suggest(0, 1)),
+                Lie::Capability => self.runtime.block_on(self.present_alone()),
+                Lie::Keys => script(&self.cluster, ROTATION),
+                Lie::Snapshot => long_script(&self.cluster, CATCH_UP),
+                Lie::Answer | Lie::Heartbeat | Lie::Recall | Lie::Time => {}
+            }
+        }
+        script(&self.cluster, NOTHING_LOST);
+        assert!(
+            self.relay.told.load(Ordering::Relaxed) > 0,
+            "{lies:?} as {place:?}: no lie was told"
+        );
+    }
+}
+
+fn stage() -> Stage {
+    Stage::new(DevCluster::up_with(&["--byzantine"]))
+}
+
+/// All but the one about snapshots, which takes long.
+const QUICK: &[Lie] = Lie::ALL.split_last().unwrap().1;
+
+#[test]
+fn a_server_that_lies_to_everybody_changes_nothing() {
+    let stage = stage();
+    stage.play(QUICK, Place::Primary);
+
+    let chunk = ChunkId::new(DataId::numbered(2), ChunkIndex(0));
+    let report = MetaRequest::Outvoted(Outvoted {
+        node: StorageId(2),
+        chunk,
+    });
+    stage.runtime.block_on(stage.ask_as_host(&report));
+    script(
+        &stage.cluster,
+        "raised NODE_OUTVOTED; says 'storage-2.*byzantine' dfs risk --live",
+    );
+}
+
+#[test]
+#[ignore = "long: cargo xtask long byzantine"]
+fn each_lie_alone_changes_nothing() {
+    for lie in Lie::ALL {
+        for place in [Place::Primary, Place::Backup] {
+            let stage = stage();
+            stage.play(&[lie], place);
+            println!(
+                "{lie:?} as {place:?}: {} lies",
+                stage.relay.told.load(Ordering::Relaxed)
+            );
+        }
+    }
+}
+
+#[test]
+#[ignore = "long: cargo xtask long byzantine"]
+fn speed_beside_a_liar() {
+    let (honest, stage) = (DevCluster::up_with(&["--byzantine"]), stage());
+    stage.tell(QUICK, Place::Primary);
+    for _ in 0..3 {
+        long_script(&honest, &format!("echo -n 'honest: '{SPEED}"));
+        long_script(&stage.cluster, &format!("echo -n 'one lies: '{SPEED}"));
+    }
+}
