@@ -14,7 +14,7 @@ mod reason;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use dfs_common::clone::Layer;
@@ -22,7 +22,7 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{
     BlockRun, FileRuns, MutateRequest, Mutation, RunsWanted, StorageRequest, StorageResponse,
 };
-use dfs_common::wire::warrant::Deed;
+use dfs_common::wire::warrant::{Deed, Warrant};
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Layout, Level,
     Location, RequestId, Result, SequenceNumber, SessionId, SnapshotSlot, StorageId, VolumeId,
@@ -54,8 +54,9 @@ pub(crate) struct Chunks {
     location: RwLock<Location>,
     /// `None`: one member's answer to a read is believed.
     distrust: Option<Mutex<Distrust>>,
-    /// `None`: writes are not signed.
+    /// `None`: the cluster is in memory.
     signer: Option<Signer>,
+    signs: AtomicBool,
 }
 
 struct Changing<'a>(&'a AtomicU64);
@@ -143,6 +144,7 @@ impl Chunks {
             at_one: Mutex::default(),
             distrust: None,
             signer: None,
+            signs: AtomicBool::new(false),
             changes: Default::default(),
             location: RwLock::new(Location {
                 machine: dfs_net::machine::host_name(),
@@ -153,10 +155,10 @@ impl Chunks {
 
     /// Confirms reads and signs writes if the configuration says so.
     pub(crate) fn in_mode_of(self, config: &dfs_common::config::ClusterConfig) -> Result<Self> {
-        let credentials = self.network.credentials().filter(|_| config.signs_writes());
         Ok(Self {
             distrust: (config.byzantine || config.confirm_reads).then(Mutex::default),
-            signer: credentials.as_ref().map(Signer::new).transpose()?,
+            signer: self.network.credentials().as_ref().map(Signer::new).transpose()?,
+            signs: AtomicBool::new(config.signs_writes()),
             ..self
         })
     }
@@ -205,6 +207,32 @@ impl Chunks {
         }
     }
 
+    /// Sends a change, with a warrant if this client signs. It also begins to sign when a node
+    /// refuses it, since a truncation that fails here has already taken effect in the metadata.
+    async fn drive_signed(
+        &self,
+        ask: &Ask<'_>,
+        deed: &(dyn Fn() -> Result<Deed> + Sync),
+        build: &(dyn Fn(Epoch, Option<Arc<Warrant>>) -> StorageRequest + Sync),
+        payload: &[Bytes],
+    ) -> Result<Answered> {
+        let mut signs = self.signs.load(Ordering::Relaxed);
+        loop {
+            let warrant = match self.signer.as_ref().filter(|_| signs) {
+                Some(signer) => Some(signer.warrant(deed()?)),
+                None => None,
+            };
+            match self.drive(ask, &|epoch| build(epoch, warrant.clone()), payload).await {
+                Err(error) if error.code == ErrorCode::Unauthorized && !signs && self.signer.is_some() => signs = true,
+                Ok(answer) if signs => {
+                    self.signs.store(true, Ordering::Relaxed);
+                    return Ok(answer);
+                }
+                answer => return answer,
+            }
+        }
+    }
+
     pub(crate) async fn mutate(
         &self,
         chain: ChainId,
@@ -228,7 +256,7 @@ impl Chunks {
             avoid: &[],
             what: &what,
         };
-        let mut request = MutateRequest {
+        let request = MutateRequest {
             chain,
             epoch: Epoch(0),
             chunk,
@@ -241,16 +269,17 @@ impl Chunks {
             volume,
             warrant: None,
         };
-        if let Some(signer) = &self.signer {
-            request.warrant = Some(signer.warrant(request.deed(&payload)?));
-        }
-        let build = |epoch| {
+        let build = |epoch, warrant| {
             StorageRequest::Mutate(MutateRequest {
                 epoch,
+                warrant,
                 ..request.clone()
             })
         };
-        let answer = self.drive(&ask, &build, &[payload]).await?;
+        let payload = [payload];
+        let answer = self
+            .drive_signed(&ask, &|| request.deed(&payload[0]), &build, &payload)
+            .await?;
         match answer.response {
             StorageResponse::Mutated { version } => {
                 self.seen.lock().note(chunk, version);
@@ -450,9 +479,7 @@ impl Chunks {
             avoid: &[],
             what: &what,
         };
-        let deed = Deed::of_range(&[data], from, cut)?;
-        let warrant = self.signer.as_ref().map(|signer| signer.warrant(deed));
-        let build = |epoch| StorageRequest::RemoveRange {
+        let build = |epoch, warrant| StorageRequest::RemoveRange {
             chain,
             epoch,
             data_ids: vec![data],
@@ -460,9 +487,11 @@ impl Chunks {
             cut,
             session,
             volume,
-            warrant: warrant.clone(),
+            warrant,
         };
-        let answer = self.drive(&ask, &build, &[]).await?;
+        let answer = self
+            .drive_signed(&ask, &|| Deed::of_range(&[data], from, cut), &build, &[])
+            .await?;
         match answer.response {
             StorageResponse::RangeRemoved { .. } => Ok(answer.epoch),
             _ => Err(Reason::Mismatch("a removal").into()),

@@ -251,7 +251,7 @@ singles! {
         OutvotedNodes = "dfs_outvoted_nodes", None, Gauge, META,
             "Storage nodes whose answer to a read two others have contradicted in the last hour.";
         KnowsLeader = "dfs_metadata_knows_leader", None, Gauge, META, "1 if this server knows a leader.";
-        Term = "dfs_metadata_term", None, Gauge, META, "Number of the present term. Each election raises it.";
+        Term = "dfs_metadata_term", None, Gauge, META, "Number of the present term. With Raft, each election raises it.";
         UnappliedEntries = "dfs_metadata_unapplied_entries", None, Gauge, META,
             "Entries of the log that this server has not applied yet.";
         MetadataDiskBytes = "dfs_metadata_disk_size", Bytes, Gauge, META, "Size of the server's disk.";

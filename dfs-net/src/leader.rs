@@ -75,6 +75,8 @@ pub struct GroupLeader {
     servers: Mutex<Servers<()>>,
     /// The moves of key servers that `servers` knows.
     moved: Mutex<Addresses>,
+    /// When all servers were last asked which of them have moved.
+    pub(crate) asked_for_moves: Mutex<Option<Instant>>,
 }
 
 impl GroupLeader {
@@ -86,6 +88,7 @@ impl GroupLeader {
             role,
             servers: Mutex::new(servers),
             moved: Mutex::default(),
+            asked_for_moves: Mutex::default(),
         })
     }
 

@@ -5,6 +5,7 @@
 //! leases and sessions like the others.
 
 use std::future::poll_fn;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use bytes::Bytes;
 use dfs_bft::answers::{agree, is_transient, tally};
 use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
-use dfs_common::{Error, ErrorCode, Reason, Result};
+use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, Role};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::boxed::BoxFuture;
@@ -26,6 +28,9 @@ const AFTERWARDS: Duration = Duration::from_secs(2);
 /// The first pause before servers that disagree are asked again, and the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// Between two searches for a server that does not answer.
+const SEARCH_EVERY: Duration = Duration::from_secs(2);
 
 /// One call to one server.
 pub type Call = BoxFuture<'static, MetaResponse>;
@@ -184,8 +189,40 @@ impl GroupLeader {
             let answer = this
                 .call_at(at, &*request, &[Bytes::copy_from_slice(&id.0)], time)
                 .await;
+            if answer.is_err() {
+                this.search_moved();
+            }
             answer.unwrap_or_else(MetaResponse::Failed)
         })
+    }
+
+    /// Learns the addresses that two servers name. With one server down and another at a new
+    /// address, no three could give this process a routing table.
+    fn search_moved(self: &Arc<Self>) {
+        let mut asked = self.asked_for_moves.lock();
+        if asked.is_some_and(|at| at.elapsed() < SEARCH_EVERY) {
+            return;
+        }
+        *asked = Some(Instant::now());
+        let heard: Arc<Mutex<Vec<(NodeName, SocketAddr)>>> = Arc::default();
+        for at in 0..MEMBERS {
+            let (this, heard) = (Arc::clone(self), Arc::clone(&heard));
+            tokio::spawn(async move {
+                let id = [Bytes::copy_from_slice(&UpdateId::fresh().0)];
+                let Ok(MetaResponse::MovedServers(moved)) =
+                    this.call_at(at, &MetaRequest::MovedServers, &id, SEARCH_EVERY).await
+                else {
+                    return;
+                };
+                let mut heard = heard.lock();
+                for (name, at) in moved.into_iter().filter(|(name, _)| name.role == Role::Meta) {
+                    if heard.contains(&(name, at.address)) {
+                        this.hear(&[(MetaId(name.number), at.address)].into());
+                    }
+                    heard.push((name, at.address));
+                }
+            });
+        }
     }
 
     /// Like [`GroupLeader::ask`], for a group in Byzantine mode.

@@ -158,7 +158,7 @@ const ALL: &[Long] = &[
         takes: "1 hour",
         what: "50,000 seeds with twins and liars, planted bugs, each lie on real processes, stalls under bad primaries",
         run: |more| {
-            let simulation = "test --release --package dfs-bft --test simulation -- --nocapture";
+            let simulation = "test --release --package dfs-bft --features planted --test simulation -- --nocapture";
             run::run(cargo(simulation).env("DFS_SEEDS", "50000"))?;
             run::run(cargo(simulation).arg("--ignored"))?;
             ignored_tests(&with(&["byzantine_at_length::", "liar::"], more))

@@ -58,10 +58,11 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         Health::Failed,
         "The metadata servers have no leader",
         [
-            "Fewer than two of the three metadata servers run and reach each other, or an election is under way.",
+            "Fewer than two of the three metadata servers (in Byzantine mode, three of four) run and reach each \
+             other, or an election is under way.",
             "Names and attributes can be neither read nor changed. Data in files that are open can be read for a \
              moment. Nothing is lost.",
-            "Start metadata servers until two run: `dfs meta --config nodes/meta-2/node.toml`. If they run, check \
+            "Start metadata servers until enough run: `dfs meta --config nodes/meta-2/node.toml`. If they run, check \
              the network between them. RECOVERY.md says what to do if disks are lost. This code cannot be muted, \
              and is not in the history, since only a leader records it.",
         ],
@@ -158,7 +159,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         "A metadata server does not answer",
         [
             "Its process has ended, its machine is down, or the network to it is cut.",
-            "The other two continue. If another one fails, the cluster stops until two run again.",
+            "The others continue. If another one fails, the cluster stops until one of the two is back.",
             "Start it: `dfs meta --config nodes/meta-3/node.toml`. To replace its machine: `dfs meta replace`.",
         ],
     ),

@@ -41,8 +41,8 @@ impl Finding {
     /// No metadata server can report this, since only a leader knows the status.
     #[must_use]
     pub fn no_leader() -> Self {
-        let remedy = "start metadata servers until two of three run and reach each other: dfs machine start, or \
-                      dfs meta --config nodes/meta-N/node.toml";
+        let remedy = "start metadata servers until two of three (in Byzantine mode, three of four) run and reach \
+                      each other: dfs machine start, or dfs meta --config nodes/meta-N/node.toml";
         let detail = "the metadata servers have no leader";
         Self::new(HealthCode::NoLeader, "", detail.to_owned(), remedy.to_owned())
     }

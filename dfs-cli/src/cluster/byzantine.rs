@@ -57,7 +57,13 @@ fn evidence(arguments: &EvidenceArgs) -> Outcome {
             let client = cluster()?.connect_admin().await?;
             let status = client.status().await;
             client.close().await;
-            Outcome::Ok(status?.banned.into_iter().map(|ban| ban.proof).collect())
+            let status = status?;
+            if status.leader.is_none() {
+                return Err(Failure::new(
+                    "too few metadata servers answer to tell which are banned; see: dfs health",
+                ));
+            }
+            Outcome::Ok(status.banned.into_iter().map(|ban| ban.proof).collect())
         })?,
     };
 
@@ -87,7 +93,7 @@ fn evidence(arguments: &EvidenceArgs) -> Outcome {
     })?;
     output::print(arguments.show.output, &views, || {
         if views.is_empty() {
-            return output::line("no metadata server is banned");
+            return output::line("no metadata server is banned now; earlier bans are in: dfs audit search");
         }
         let mut table = Table::new(&["SERVER", "ISSUE", "HEIGHT", "ROUND", "SIGNED", "FOR", "AND FOR"]);
         for it in &views {

@@ -188,8 +188,12 @@ impl Task {
             self.replica.want(head.height + 1);
         }
         let leader = (answering >= QUORUM).then_some(head.primary);
-        self.leadership
-            .send_if_modified(|known| std::mem::replace(&mut known.leader, leader) != leader);
+        if self
+            .leadership
+            .send_if_modified(|known| std::mem::replace(&mut known.leader, leader) != leader)
+        {
+            tracing::info!(primary = leader.map(|it| it.0), "the primary has changed");
+        }
 
         if let Some(offer) = self.transfer.offer().filter(|_| self.replica.votes()) {
             self.journal

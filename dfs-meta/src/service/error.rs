@@ -57,7 +57,7 @@ pub enum StartError {
         "the credentials do not fit: they are those of {name}, the configuration is for {wanted}; give those of {wanted}"
     )]
     OtherNode { name: NodeName, wanted: NodeName },
-    #[error("{} is of the other mode, and this server has not seen the group's conversion: put `byzantine` in its node.toml back as it was. If the others are converted, empty its data directory instead", .0.display())]
+    #[error("{} is of the other mode, and this server has not seen the group's conversion: give it the same `byzantine` in node.toml as the other servers have. If it has that, empty its data directory", .0.display())]
     OtherMode(PathBuf),
     #[error("the configuration does not fit: Byzantine mode needs four metadata servers under [[meta]], not {0}")]
     NotFour(usize),

@@ -39,7 +39,7 @@ impl Observed {
             mode,
             replaced,
             routing: watch::Sender::new(Arc::default()),
-            routes: Arc::default(),
+            routes: Arc::new(super::cluster::routes::Routes::of(mode)),
         };
         observed.publish();
         observed

@@ -75,7 +75,9 @@ pub(super) enum RequestError<'a> {
     NotLeader,
     #[error("the metadata group is being converted, and changes nothing until its servers have restarted")]
     Frozen,
-    #[error("the metadata group is {0}: {1} in this process's configuration, and start it again")]
+    #[error(
+        "the metadata group is {0}: {1} in this process's configuration, and start it again. After `dfs meta convert`, restart the servers instead"
+    )]
     OtherMode(&'static str, &'static str),
     #[error("no quorum has confirmed this leader recently; ask again")]
     Unconfirmed,

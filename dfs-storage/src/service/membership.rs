@@ -72,6 +72,9 @@ async fn beat(node: &Arc<Node>) {
     let request = MetaRequest::Heartbeat(heartbeat);
     match node.network.meta(&request, HEARTBEAT_DEADLINE).await {
         Ok(MetaResponse::Heartbeat(answer)) => node.driver.obey(node, beat, answer),
+        Ok(MetaResponse::Failed(error)) if error.code == dfs_common::ErrorCode::Incompatible => {
+            tracing::error!(%error, "the metadata group refuses this node");
+        }
         Ok(MetaResponse::Failed(error)) | Err(error) => {
             tracing::debug!(%error, "a heartbeat was not acknowledged");
         }

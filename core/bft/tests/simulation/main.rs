@@ -9,8 +9,6 @@ mod judge;
 mod lies;
 mod world;
 
-use dfs_common::planted::{self, Bug};
-
 use self::world::World;
 
 #[expect(clippy::disallowed_methods, reason = "how a test is told its seeds")]
@@ -36,9 +34,12 @@ fn honest_replicas_agree_and_go_on() {
 }
 
 /// A bug is planted for the whole process, so this needs one of its own, as nextest gives it.
+#[cfg(feature = "planted")]
 #[test]
 #[ignore = "cargo xtask long byzantine"]
 fn planted_bugs_are_found() {
+    use dfs_common::planted::{self, Bug};
+
     let mut missed = Vec::new();
     for &bug in Bug::BYZANTINE {
         planted::plant(Some(bug));

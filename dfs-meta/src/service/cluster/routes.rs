@@ -4,15 +4,28 @@ use std::sync::Arc;
 
 use dfs_common::wire::routing::{RoutingHistory, RoutingUpdate};
 use dfs_common::{RoutingTable, RoutingVersion};
+use dfs_consensus::Mode;
 use parking_lot::Mutex;
 
 /// Every server keeps this, so that a new leader need not send everybody the whole table.
 #[derive(Debug, Default)]
-pub(crate) struct Routes(Mutex<RoutingHistory>);
+pub(crate) struct Routes {
+    history: Mutex<RoutingHistory>,
+    /// A server knows only the changes since its start. Where three answers must be equal, all
+    /// send the whole table.
+    sends_whole: bool,
+}
 
 impl Routes {
+    pub(crate) fn of(mode: Mode) -> Self {
+        Self {
+            history: Mutex::default(),
+            sends_whole: mode == Mode::Byzantine,
+        }
+    }
+
     pub(crate) fn note(&self, table: &Arc<RoutingTable>) {
-        let mut history = self.0.lock();
+        let mut history = self.history.lock();
         if table.version > history.table().version {
             history.advance(Arc::clone(table));
         }
@@ -24,6 +37,10 @@ impl Routes {
             return None;
         }
         self.note(table);
-        self.0.lock().since(known)
+        let history = self.history.lock();
+        if self.sends_whole {
+            return Some(Arc::clone(history.table()).into());
+        }
+        history.since(known)
     }
 }

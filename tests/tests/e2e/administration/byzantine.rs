@@ -34,6 +34,9 @@ work() {
     rm $M/moved$1; soon sh -c 'dfs status -o json | jq -e ".orphans == 0"'
 }
 work 1
+# A mount misses a change of the chains, which two servers then no longer remember.
+TWO=$(pgrep -f "dfs mount .*$L/two"); sync two; kill -STOP $TWO; stop storage-1; start storage-1; healthy
+for n in 1 2; do stop meta-$n; start meta-$n; healthy; done; kill -CONT $TWO
 P=$(primary); stop $P; work 2; raised META_DOWN
 # It has lost its disk, and is needed as soon as it has caught up.
 rm -rf $D/nodes/$P/data; start $P; healthy
@@ -43,6 +46,7 @@ sed /byzantine/d $DFS_CLUSTER > $D/plain.toml; fails 'byzantine = true' dfs stat
 
 pub(super) const SPARE: &str = r#"
 echo before > $M/f; sync $M/f
+cp $DFS_CLUSTER $D/old.toml
 dfs meta spare $D 127.0.0.1:$(port) --data $L/spare > spare.log 2>&1 & SPARE=$!
 soon grep -q waiting spare.log; kill -STOP $SPARE
 says 'no metadata server is banned' dfs meta evidence
@@ -54,7 +58,7 @@ DFS_CLUSTER=/none says "$P .* proposal" dfs meta evidence --authority $D/credent
 fails 'proves nothing' dfs meta evidence --proof ${proof:0:40}$(tr 0-9a-f 1-9a-f0 <<< ${proof:40:2})${proof:42}
 kill $TWIN; stop $P; kill -CONT $SPARE; cleared META_BANNED; healthy
 stop meta-$((${P#meta-} % 4 + 1)); echo after >> $M/f; sync $M/f
-is "$(anew cat f | xargs)" 'before during after'
+is "$(DFS_CLUSTER=$D/old.toml anew cat f | xargs)" 'before during after'
 "#;
 
 const CONVERSION: &str = r#"
@@ -67,6 +71,16 @@ cmp <(seq 100000) $M/f; echo byzantine > $M/d/g; sync $M/d/g
 dfs meta convert $D --raft meta-1 > /dev/null; restart
 stop meta-2; echo raft >> $M/d/g; sync $M/d/g
 cmp <(seq 100000) $M/f; is "$(anew cat d/g | xargs)" 'byzantine raft'
+"#;
+
+/// One mount was forgotten when the key was set.
+const SIGNED_WITH_RAFT: &str = r#"
+for name in meta-{1,2,3} storage-{1,2,3}; do sed -i '1i sign_writes = true' $D/nodes/$name/node.toml; done
+seq 2000000 > $M/f; sync $M/f
+for name in meta-{1,2,3} storage-{1,2,3}; do stop $name; start $name; soon dfs health; done
+truncate -s 6 $M/f; echo 4 >> $M/f; sync $M/f; is "$(anew cat f | xargs)" '1 2 3 4'
+soon says 'REFUSED.*by storage' dfs audit search --denied
+rm $M/f; soon sh -c 'dfs status -o json | jq -e ".orphans == 0"'
 "#;
 
 pub(super) fn play(case: &str) {
@@ -86,4 +100,9 @@ fn a_twin_is_banned_and_a_spare_takes_its_place() {
 #[test]
 fn a_cluster_is_converted_there_and_back() {
     script(&DevCluster::up(), CONVERSION);
+}
+
+#[test]
+fn a_mount_signs_when_storage_nodes_demand_it() {
+    script(&DevCluster::up(), SIGNED_WITH_RAFT);
 }

@@ -111,11 +111,11 @@ impl Lie {
                 *time = Timestamp::from_nanos(i64::MAX / 2);
             }
             (Self::Time, MetaResponse::Keys(KeyServerAnswer::Validity(it))) => {
-                it.time = Timestamp::from_nanos(i64::MAX / 2)
+                it.time = Timestamp::from_nanos(i64::MAX / 2);
             }
             (Self::Capability, MetaResponse::Capability(it)) => it.tag[0] ^= 1,
             (Self::Keys, MetaResponse::Keys(KeyServerAnswer::Files { files, next })) => {
-                (*files, *next) = (Vec::new(), None)
+                (*files, *next) = (Vec::new(), None);
             }
             (Self::Snapshot, MetaResponse::Consensus { body })
                 if matches!(

@@ -47,14 +47,14 @@ sed -i "s/^listen = .*/listen = \"127.0.0.1:$(port)\"/" $D/nodes/meta-1/node.tom
 "#;
 
 /// `primary is` or `primary isnt` makes the primary change until that holds for the liar.
-const PRIMARY: &str = r#"
+const PRIMARY: &str = r"
 leader() { dfs status -o json | jq -r .meta.leader; }
 isnt() { [ $1 != $2 ]; }
 primary() {
     soon dfs health
     until P=$(leader); $1 $P meta-1 2> /dev/null; do P=$(pid $P); kill -STOP $P; touch $M/turn; sync $M/turn; kill -CONT $P; soon dfs health; done
 }
-"#;
+";
 
 /// Each step sees the one before it, which another mount has made.
 const WORK: &str = r#"
@@ -69,11 +69,11 @@ is "$(cat user/v/log)" "$(seq 20 | sed p)"; [ $(($(stat -c %Y $M/m) - $(date +%s
 
 const ROTATION: &str = "dfs keys rotate / --wait > /dev/null";
 
-const CATCH_UP: &str = r#"
+const CATCH_UP: &str = r"
 for n in 4 3 2 1; do sed -i 's/^\[node\]/&\nsnapshot_every = 100/' $D/nodes/meta-$n/node.toml; stop meta-$n; start meta-$n; soon dfs health; done
 for n in {1..400}; do echo $n > $M/f; sync $M/f; done
 stop meta-4; rm -rf $D/nodes/meta-4/data; start meta-4; soon grep -q 'replaced by a snapshot' $D/log/meta-4.log; soon dfs health
-"#;
+";
 
 const NOTHING_LOST: &str = r#"
 cmp <(seq 300000) $M/kept; cmp <(seq 300000) <(anew cat kept); is "$(anew cat v/log | wc -l)" 40
