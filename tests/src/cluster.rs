@@ -49,8 +49,7 @@ impl DevCluster {
     #[must_use]
     pub fn up_with(arguments: &[&str]) -> Self {
         let cluster = Self::in_memory();
-        let up = ["dev", "up", text(&cluster.mount), "--data", text(&cluster.data)];
-        let _ = dfs([&up[..], arguments].concat()).expect_ok("dfs dev up");
+        let _ = cluster.start_all_with(arguments).expect_ok("dfs dev up");
         cluster
     }
 
@@ -94,10 +93,15 @@ impl DevCluster {
     /// Runs `dev up` on this cluster's directories, for the first time or again. With
     /// `DFS_TEST_BYZANTINE` set, the cluster is in Byzantine mode.
     pub fn start_all(&self) -> Finished {
-        let mode = std::env::var_os("DFS_TEST_BYZANTINE").map(|_| "--byzantine");
-        dfs(["dev", "up", text(&self.mount), "--data", text(&self.data)]
-            .into_iter()
-            .chain(mode))
+        self.start_all_with(&[])
+    }
+
+    fn start_all_with(&self, arguments: &[&str]) -> Finished {
+        let mut up = [&["dev", "up", text(&self.mount), "--data", text(&self.data)], arguments].concat();
+        if std::env::var_os("DFS_TEST_BYZANTINE").is_some() && !up.contains(&"--byzantine") {
+            up.push("--byzantine");
+        }
+        dfs(up)
     }
 
     /// A scratch directory beside the cluster, on the local disk.

@@ -113,12 +113,20 @@ impl HostCluster {
                 format!("{number}={}:7300", address(number + 6 + mounts)),
             ]);
         }
+        // With `DFS_TEST_BYZANTINE` set, a fourth metadata server comes last.
+        let count = 9 + usize::from(std::env::var_os("DFS_TEST_BYZANTINE").is_some());
+        if count > 9 {
+            arguments.extend([
+                "--byzantine".to_owned(),
+                format!("--meta=4={}:7100", address(10 + mounts)),
+            ]);
+        }
         let _ = dfs(&arguments).expect_ok("dfs init");
-        let servers = (0..9).map(|index| {
-            let role = [Role::Meta, Role::Storage, Role::Keys][index / 3];
-            let name = format!("{role}-{}", index % 3 + 1);
+        let servers = (0..count).map(|index| {
+            let role = [Role::Meta, Role::Storage, Role::Keys][index / 3 % 3];
+            let name = format!("{role}-{}", index % 3 + 1 + index / 9 * 3);
             // The hosts of the mounts begin at 7.
-            let host = index + 1 + if role == Role::Keys { mounts } else { 0 };
+            let host = index + 1 + if index >= 6 { mounts } else { 0 };
             Server {
                 directory: at.join("nodes").join(&name),
                 name,
@@ -132,7 +140,7 @@ impl HostCluster {
         let mut cluster = Self {
             mounts: Vec::new(),
             servers: servers.collect(),
-            hosts: Hosts::new(9 + mounts),
+            hosts: Hosts::new(count + mounts),
             _memory: memory,
             root,
         };

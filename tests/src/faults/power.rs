@@ -303,7 +303,11 @@ fn draw_victims(draw: &mut Draw, who: Victims, event: u64) -> (Vec<usize>, &'sta
 }
 
 fn cut(cluster: &mut HostCluster, draw: &mut Draw, report: &mut Report, who: Victims, overwrites: Option<&Overwrites>) {
-    let (victims, together) = draw_victims(draw, who, report.events);
+    let (mut victims, together) = draw_victims(draw, who, report.events);
+    if victims.len() == SERVERS {
+        // Byzantine mode has one more.
+        victims.extend(SERVERS..cluster.servers.len());
+    }
     let of_mount = MountEvent::draw(draw);
     if let (Some(overwrites), MountEvent::Before) = (overwrites, of_mount) {
         kill_and_mount(cluster, overwrites, report);
@@ -382,7 +386,7 @@ fn heal(cluster: &mut HostCluster, report: &mut Report, victims: &[usize], toget
     report.revived.extend(revived);
     for index in victims {
         let server = &cluster.servers[*index];
-        let role = ["metadata", "storage", "keys"][index / 3];
+        let role = ["metadata", "storage", "keys"][index / 3 % 3];
         let row = report.rows.entry((role, server.disk_kind, together)).or_default();
         row.cuts += 1;
         row.healing.push(healed);

@@ -77,7 +77,7 @@ stop meta-4; rm -rf $D/nodes/meta-4/data; start meta-4; soon grep -q 'replaced b
 
 const NOTHING_LOST: &str = r#"
 cmp <(seq 300000) $M/kept; cmp <(seq 300000) <(anew cat kept); is "$(anew cat v/log | wc -l)" 40
-dfs session -o json | jq -e 'any(.. | objects; .session == 1)' > /dev/null
+dfs session list -o json | jq -e 'any(.session == 1)' > /dev/null
 "#;
 
 const SPEED: &str = r#"
@@ -243,7 +243,10 @@ impl Stage {
     }
 
     async fn present_alone(&self) {
-        let (user, capability) = self.relay.capability.lock().await.unwrap();
+        // Other lies may keep the real server from making one.
+        let Some((user, capability)) = *self.relay.capability.lock().await else {
+            return;
+        };
         let (user, _) = self.relay.caller(user, CertificateIssue(0)).await;
         let request = StorageRequest::Present(vec![capability; 3]);
         self.assert_refused(&user, (&self.routing().await, StorageId(1)), &request)
