@@ -33,6 +33,8 @@ pub(crate) fn make_public_directories(path: &Path) -> anyhow::Result<()> {
     for directory in missing_directories(path).iter().rev() {
         fs::create_dir(directory)
             .and_then(|()| fs::set_permissions(directory, fs::Permissions::from_mode(0o755)))
+            // A mount reports it late, and the caller may name it to the cluster at once.
+            .and_then(|()| fs::File::open(directory)?.sync_all())
             .with_context(|| format!("cannot create {}", directory.display()))?;
     }
     Ok(())

@@ -103,10 +103,11 @@ const DEGRADED: [(&str, &str); 10] = [
 
 /// These have their fields only after faults that other tests cause, and are checked there.
 /// docs/LOGS.md has the fields of `logs`, and a test compares it with real lines.
-const ELSEWHERE: [&str; 6] = [
+const ELSEWHERE: [&str; 7] = [
     "conflicts list",
     "conflicts show",
     "logs",
+    "meta evidence",
     "plan demo",
     "resync status",
     "scrub errors",

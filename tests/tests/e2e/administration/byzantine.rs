@@ -52,6 +52,7 @@ soon grep -q waiting spare.log; kill -STOP $SPARE
 says 'no metadata server is banned' dfs meta evidence
 for attempt in 1 2 3; do P=$(primary); twin $P; PATIENCE=5 raised META_BANNED && break; kill $TWIN; done
 says "$P has signed two statements" dfs health detail; says "$P.*byzantine" dfs risk --live
+dfs meta evidence -o json | jq -e ".[0] | .server == \"$P\" and keys == (\"blocks height issue phase proof round server\" | split(\" \"))" > /dev/null
 echo during >> $M/f; sync $M/f
 proof=$(dfs audit search | grep -o 'proof [0-9a-f]*' | cut -d' ' -f2)
 DFS_CLUSTER=/none says "$P .* proposal" dfs meta evidence --authority $D/credentials/ca.pem --proof $proof
