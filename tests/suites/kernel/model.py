@@ -3,18 +3,19 @@
 The model is a set of possible states. The changes of one round may take effect in any order that
 explains their results. A call that only looks may see any state on the way, byte by byte.
 
-It allows two things that a local file system does not (docs/LIMITS.md):
+It allows three things that a local file system does not (docs/LIMITS.md):
 
 - A store to a mapping reaches other mounts only with a sync, a close or the hand-over of a lock.
 - A mount that has not asked about a file since another one truncated it may use the old length in a
   call that overlaps another call. The pages that such a call has read stay until the mount asks.
+- A rename of a name to itself can see two files, if another call changes that name meanwhile.
 """
 
 import copy
 import itertools
 from dataclasses import dataclass, field
 
-from calls import FILLERS, MAPPED_BYTES, PAGE, mount_of, pattern, uid_of
+from calls import FILLERS, MAPPED_BYTES, PAGE, Call, mount_of, pattern, uid_of
 
 LOOKS = {"read", "sendfile", "splice", "load", "seek_end", "seek_data", "fstat", "stat", "list", "list_some"}
 # These make the kernel ask for the length.
@@ -334,6 +335,17 @@ def sees(states, call, result, old_length=0):
     return shortest <= result["size"] <= longest and all(result[key] in shown[key] for key in shown if key in result)
 
 
+def may_see_two_files(states: list[State], call: Call) -> bool:
+    """The kernel looks up each name of a rename, and checks the sticky bit unless it finds one file."""
+    name = call.arguments.get("name")
+    return (
+        call.name == "rename"
+        and name == call.arguments["to"]
+        and len({state.names.get(name) for state in states}) > 1
+        and any(state.is_protected(call.process, name) for state in states)
+    )
+
+
 class Model:
     def __init__(self, is_sticky, mounts):
         self.states = [State(is_sticky, mounts)]
@@ -353,6 +365,9 @@ class Model:
                     if call.name in LOOKS:
                         state.subject(call)
                 yield way, results
+                for call in changes:
+                    if may_see_two_files(way, call):
+                        yield way, {**results, call.process: "EPERM"}
 
     def plan(self, calls):
         """The calls of this round that have a defined result, and their courses."""
