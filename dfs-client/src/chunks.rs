@@ -11,6 +11,7 @@ mod confirmation;
 mod delivery;
 mod members;
 mod reason;
+mod signing;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::storage::{
     BlockRun, FileRuns, MutateRequest, Mutation, RunsWanted, StorageRequest, StorageResponse,
 };
-use dfs_common::wire::warrant::{Deed, Warrant};
+use dfs_common::wire::warrant::Deed;
 use dfs_common::{
     BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, ErrorCode, InodeId, Layout, Level,
     Location, RequestId, Result, SequenceNumber, SessionId, SnapshotSlot, StorageId, VolumeId,
@@ -204,32 +205,6 @@ impl Chunks {
             session,
             channel: chain.0,
             sequence: SequenceNumber(self.sequence.fetch_add(1, Ordering::Relaxed)),
-        }
-    }
-
-    /// Sends a change, with a warrant if this client signs. It also begins to sign when a node
-    /// refuses it, since a truncation that fails here has already taken effect in the metadata.
-    async fn drive_signed(
-        &self,
-        ask: &Ask<'_>,
-        deed: &(dyn Fn() -> Result<Deed> + Sync),
-        build: &(dyn Fn(Epoch, Option<Arc<Warrant>>) -> StorageRequest + Sync),
-        payload: &[Bytes],
-    ) -> Result<Answered> {
-        let mut signs = self.signs.load(Ordering::Relaxed);
-        loop {
-            let warrant = match self.signer.as_ref().filter(|_| signs) {
-                Some(signer) => Some(signer.warrant(deed()?)),
-                None => None,
-            };
-            match self.drive(ask, &|epoch| build(epoch, warrant.clone()), payload).await {
-                Err(error) if error.code == ErrorCode::Unauthorized && !signs && self.signer.is_some() => signs = true,
-                Ok(answer) if signs => {
-                    self.signs.store(true, Ordering::Relaxed);
-                    return Ok(answer);
-                }
-                answer => return answer,
-            }
         }
     }
 

@@ -82,6 +82,10 @@ impl Leader {
         self
     }
 
+    pub(crate) const fn is_byzantine(&self) -> bool {
+        self.quorum.is_some()
+    }
+
     /// Asks for recalls, and returns since when the answer renews the mount's rights. `wait` is how
     /// long a server may keep a request that is not the first of a run.
     pub(crate) async fn recalls(

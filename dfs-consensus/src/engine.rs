@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use dfs_common::location::MachineReport;
 use dfs_common::timing::Link;
+use dfs_common::wire::byzantine::Ban;
 use dfs_common::wire::keys::LogMark;
 use dfs_common::wire::meta::{DiskRoom, Panics};
 use dfs_common::{CertificateIssue, MetaId};
@@ -92,4 +93,23 @@ pub trait Consensus: Send + Sync + 'static {
         false
     }
     async fn shutdown(&self);
+}
+
+/// What the service needs of its engine in Byzantine mode, besides [`Consensus`].
+#[async_trait]
+pub trait Endorser: Consensus {
+    /// Like [`Consensus::propose`], but gives up after `patience` unless two others endorse the
+    /// command.
+    async fn endorse(
+        &self,
+        command: Vec<u8>,
+        patience: Duration,
+        deadline: Duration,
+    ) -> Result<Vec<u8>, ConsensusError>;
+    /// Returns when every command that this server has given up is applied, or never will be.
+    async fn settle(&self);
+    /// The servers that are banned here.
+    fn bans(&self) -> Vec<Ban>;
+    /// Bans a server here, if the proof holds. Returns whether it does.
+    fn ban(&self, ban: &Ban) -> bool;
 }

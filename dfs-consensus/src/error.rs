@@ -88,8 +88,20 @@ pub(super) enum Refusal {
     NoRoom(#[source] std::io::Error),
     #[error("meta-{0} is banned, or is not in this group; see: dfs health detail")]
     Banned(MetaId),
-    #[error("meta-{from} sent a consensus message of unknown kind {kind}")]
+    #[error(
+        "meta-{from} sent a consensus message of unknown kind {kind}; `byzantine` must be the same in the configurations of all servers"
+    )]
     UnknownKind { from: MetaId, kind: u8 },
+}
+
+impl Refusal {
+    /// A server in the wrong mode gets only these, and would wait in silence.
+    pub(crate) fn unknown_kind(from: MetaId, kind: u8) -> Self {
+        static LOGGED: std::sync::Once = std::sync::Once::new();
+        let refusal = Self::UnknownKind { from, kind };
+        LOGGED.call_once(|| tracing::error!("{refusal}"));
+        refusal
+    }
 }
 
 impl Reason for Refusal {

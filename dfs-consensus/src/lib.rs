@@ -51,9 +51,9 @@ mod state_machine;
 mod tests;
 mod types;
 
-pub use byzantine::{ByzantineConsensus, Conviction};
+pub use byzantine::{ByzantineConsensus, Conviction, Reply, apply_block};
 pub use conversion::{Mode, found_from_state};
-pub use engine::{Consensus, ConsensusStatus, Leadership, SelfReport, ServiceReport};
+pub use engine::{Consensus, ConsensusStatus, Endorser, Leadership, SelfReport, ServiceReport};
 pub use error::{ConsensusError, LogError};
 pub use network::{Transport, is_bulk};
 pub use options::RaftOptions;

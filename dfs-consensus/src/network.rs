@@ -63,6 +63,11 @@ const COMMIT_DELAY: Duration = Duration::from_millis(50);
 pub trait Transport: Send + Sync + 'static {
     async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> dfs_common::Result<Vec<u8>>;
 
+    /// Like [`Self::send`], but need not wait for an answer. Only metadata servers may use it.
+    async fn post(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> dfs_common::Result<()> {
+        self.send(to, kind, body, deadline).await.map(drop)
+    }
+
     /// Returns when the process of that server is certainly dead. Never returns if that cannot be
     /// known.
     async fn death(&self, _of: MetaId) {

@@ -123,6 +123,13 @@ impl Transport for BetweenServers {
         answer?
     }
 
+    async fn post(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> Result<()> {
+        let (peer, address) = self.peer(to).ok_or(Fault::NotConfigured(to))?;
+        let posted = peer.post(&MetaRequest::Consensus { kind, body }, deadline).await;
+        self.note(to, address, posted.as_ref().err());
+        Ok(posted?)
+    }
+
     async fn death(&self, of: MetaId) {
         match self.peer(of) {
             Some((peer, _)) => peer.death(None).await,

@@ -434,7 +434,7 @@ impl Consensus for RaftConsensus {
                 self.elections.lock().resigned(from.0, term, Instant::now());
                 Ok(Vec::new())
             }
-            _ => Err(Refusal::UnknownKind { from, kind }.into()),
+            _ => Err(Refusal::unknown_kind(from, kind).into()),
         }
     }
 

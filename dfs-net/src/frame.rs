@@ -5,6 +5,7 @@
 //!           trace id 16, span id u64, flags u16 (1: sampled),
 //!           capability_len u16, capability, header, payload
 //! response  status u32 (0 answer, 1 error), header_len u32, payload_len u32, header, payload
+//! posted    deadline_ms u32, header_len u32, 0 u32, header; the next one follows
 //! ```
 //! Little-endian. Lengths are checked before anything is allocated.
 

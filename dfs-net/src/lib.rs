@@ -18,6 +18,7 @@ mod guests;
 mod handshakes;
 mod initials;
 mod leader;
+mod line;
 mod liveness;
 mod local;
 pub mod machine;

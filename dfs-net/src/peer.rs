@@ -29,6 +29,7 @@ use crate::connect::{Standing, There, refusal};
 use crate::distance::NEAR;
 use crate::error::NetError;
 use crate::frame::{self, FrameError, ORIGIN_BYTES, PREFIX_BYTES};
+use crate::line::Line;
 use crate::liveness;
 use crate::transport::CLIENT_WINDOW_BYTES;
 
@@ -79,6 +80,7 @@ pub(crate) struct PeerInner {
     control: Arc<Slot>,
     bulk: [Arc<Slot>; BULK_CONNECTIONS],
     turn: AtomicUsize,
+    line: Line,
     /// Waits for the death of the last process that was reached, while there are connections to it.
     watch: Mutex<Option<(Incarnation, JoinHandle<()>)>>,
     /// The process has died. Until another one listens at its address, connection attempts fail at
@@ -209,6 +211,26 @@ impl Peer {
         Ok((codec::decode_within::<MAX_ANSWER_SIZE_BYTES, _>(&header)?, payload))
     }
 
+    /// Sends a request from one metadata server to another, and gets no answer. It is lost if the
+    /// connection breaks.
+    pub async fn post<Q: Serialize + Sync>(&self, request: &Q, deadline: Duration) -> Result<(), NetError> {
+        let (inner, header) = (&self.inner, codec::encode(request)?);
+        let posted = async {
+            let standing = inner.connection(&inner.control, Lane::Control).await?;
+            let posted = inner.line.post(&standing.connection, &header, deadline).await;
+            posted.map_err(|error| inner.there.unreachable(error))
+        };
+        let time = deadline + ROUND_TRIPS * self.distance();
+        timeout(time, posted).await.unwrap_or_else(|_| {
+            let (peer, address) = (self.name(), self.address());
+            Err(NetError::Timeout {
+                peer,
+                address,
+                deadline,
+            })
+        })
+    }
+
     /// Returns when the `expected` process is certainly dead. Without `expected`, watches the
     /// process that answers first. May never return.
     pub fn death(&self, expected: Option<Incarnation>) -> BoxFuture<'_, ()> {
@@ -226,6 +248,7 @@ impl PeerInner {
             control: Arc::default(),
             bulk: std::array::from_fn(|_| Arc::default()),
             turn: AtomicUsize::new(0),
+            line: Line::default(),
             watch: Mutex::new(None),
             gone: Arc::default(),
         }
@@ -510,7 +533,7 @@ impl SlotState {
 }
 
 /// Resets a stream that is dropped unfinished, so that the peer does not take it for complete.
-struct ResetOnDrop(SendStream);
+pub(crate) struct ResetOnDrop(pub(crate) SendStream);
 
 impl Drop for ResetOnDrop {
     fn drop(&mut self) {

@@ -28,6 +28,7 @@ use crate::connect::{HELLO_MAX_BYTES, REFUSED, peer_certificate, refusal};
 use crate::frame::{self, FrameError, Prefix};
 use crate::guests::{self, Guests};
 use crate::handshakes::{Handshake, Handshakes, Standing};
+use crate::line;
 use crate::local::Local;
 use crate::pacing::{Class, REQUEST_COST, transfer_cost};
 use crate::shares::{Held, Of, Share, Shares, Weight};
@@ -215,8 +216,26 @@ async fn connection<S: Service>(
             }
         }
     };
+    let posted = async {
+        if peer.name.role != Role::Meta || endpoint.name.role != Role::Meta {
+            return std::future::pending().await;
+        }
+        let Caller { lane, protocol, .. } = caller;
+        let call = |request, deadline| {
+            service.call(Incoming {
+                peer,
+                lane,
+                protocol,
+                request,
+                payload: Bytes::new(),
+                deadline,
+            })
+        };
+        Box::pin(line::attend(&connection, call)).await;
+    };
     tokio::select! {
         () = serve => {}
+        () = posted => {}
         reason = endpoint.valid.refused(&peer) => {
             warn!(%address, "ended a connection: {reason}");
             connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());

@@ -147,6 +147,7 @@ const TEST_ARROWS: &[(&str, &str)] = &[
     ("dfs-client", "dfs-audit"),
     // The simulator of mounts runs the real service.
     ("dfs-client", "dfs-meta"),
+    ("dfs-meta", "dfs-bft"),
 ];
 
 /// Modules with decision logic: files, or folders with everything in them.

@@ -158,9 +158,9 @@ const ALL: &[Long] = &[
         takes: "1 hour",
         what: "50,000 seeds with twins and liars, planted bugs, each lie on real processes, stalls under bad primaries",
         run: |more| {
-            let simulation = "test --release --package dfs-bft --features planted --test simulation -- --nocapture";
+            let simulation = "test --release --workspace --test byzantine -- --nocapture";
             run::run(cargo(simulation).env("DFS_SEEDS", "50000"))?;
-            run::run(cargo(simulation).arg("--ignored"))?;
+            run::run(&mut testing::planted_in_byzantine_mode())?;
             ignored_tests(&with(&["byzantine_at_length::", "liar::"], more))
         },
     },

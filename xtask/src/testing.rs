@@ -144,6 +144,10 @@ pub(crate) fn ignored_end_to_end() -> Result<Command> {
     Ok(tests)
 }
 
+pub(crate) fn planted_in_byzantine_mode() -> Command {
+    for_tests("test", "--test byzantine -- --ignored --nocapture")
+}
+
 /// The published test vectors, including those that are downloaded.
 pub(crate) fn vectors() -> Command {
     for_tests("test", "--tests -- --include-ignored --nocapture vectors::")

@@ -17,6 +17,15 @@ pub enum Record {
     SilentUntil(u64),
 }
 
+impl Record {
+    pub const fn decision(&self) -> Option<&Arc<Decision>> {
+        match self {
+            Self::Decided(decision) => Some(decision),
+            Self::Step(_) | Self::SilentUntil(_) => None,
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Append this to the journal. Apply the block if it is a decision.

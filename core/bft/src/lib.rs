@@ -13,6 +13,7 @@ mod context;
 mod effect;
 mod evidence;
 mod group;
+mod member;
 mod message;
 mod pool;
 mod primary;
@@ -21,6 +22,7 @@ mod rounds;
 
 pub use effect::{Effect, Record};
 pub use group::Group;
+pub use member::{Caller, Member};
 pub use message::{
     Block, Decision, Endorsement, Entry, Evidence, Hash, Keys, Message, Phase, Proposal, Signable, Signature, Signed,
     Statement, Step,

@@ -163,7 +163,8 @@ impl Pool {
             let before = known.and_then(|it| it.endorsements.get(&signed.by));
             // Its signer may be a little ahead of this replica.
             let is_ahead = (1..=WINDOW).contains(&signed.what.since.saturating_sub(self.recent.decided));
-            let is_news = before.is_none_or(|before| before.what.since < signed.what.since);
+            let is_ready = known.is_some_and(|it| it.ready_ms.is_some());
+            let is_news = before.map_or(!is_ready, |before| before.what.since < signed.what.since);
             if has_room && is_news && (is_ahead || self.recent.admits(&signed.what)) && self.group.has_signed(signed) {
                 let pending = self.entry(now_ms, hash, from);
                 pending.endorsements.insert(signed.by, *signed);
@@ -213,14 +214,19 @@ impl Pool {
     }
 
     /// The commands of the block. `None` unless each is there once, with three endorsements.
+    ///
+    /// A replica that endorses a command itself need not check the signatures. Of the three that
+    /// prevote for a block, the honest ones then all endorse it, or one has checked them.
     pub(crate) fn check(&self, block: &Block) -> Option<BTreeSet<Hash>> {
         let needed = if planted::is(Bug::OneEndorsement) { 1 } else { QUORUM };
         let mut commands = BTreeSet::new();
         let is_sound = |entry: &Entry| {
             let hash = Hash::of(&entry.command);
             let known = self.pending.get(&hash).map(|it| &it.endorsements);
+            let own = known.and_then(|known| known.get(&self.group.me));
+            let is_own = own.is_some_and(|own| self.recent.admits(&own.what));
             let counts = |it: &Signed<Endorsement>| {
-                let is_known = known.is_some_and(|known| known.get(&it.by) == Some(it));
+                let is_known = is_own || known.is_some_and(|known| known.get(&it.by) == Some(it));
                 it.what.command == hash && self.recent.admits(&it.what) && (is_known || self.group.has_signed(it))
             };
             let signers: BTreeSet<MetaId> = entry.endorsements.iter().map(|it| it.by).collect();
@@ -230,6 +236,15 @@ impl Pool {
                 && entry.endorsements.iter().all(counts)
         };
         (block.size_bytes() <= BLOCK_MAX_BYTES && block.entries.iter().all(is_sound)).then_some(commands)
+    }
+
+    /// Nobody needs to hear of commands that are in a proposal, unless that fails.
+    pub(crate) fn proposed(&mut self, now_ms: u64, block: &Block) {
+        for entry in &block.entries {
+            if let Some(pending) = self.pending.get_mut(&Hash::of(&entry.command)) {
+                pending.send_ms = pending.send_ms.max(now_ms + AGAIN_MS);
+            }
+        }
     }
 
     /// Follows a decision, and renews this replica's endorsements before they expire.

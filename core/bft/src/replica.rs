@@ -22,6 +22,8 @@ const AGAIN_MS: u64 = 100;
 const WISH_EVERY_MS: u64 = 200;
 /// How long a replica without a journal waits for the third of the others.
 const THIRD_MS: u64 = 1_000;
+/// A server that has not seen a decision this long after this one is sent it.
+const LAGS_AFTER_MS: u64 = 20;
 /// Messages of one server for later heights or rounds that are kept.
 const EARLY_MAX: usize = 16;
 
@@ -173,7 +175,7 @@ impl Replica {
     }
 
     /// Whether three servers have endorsed the command.
-    pub fn is_ready(&self, command: Hash) -> bool {
+    pub(crate) fn is_ready(&self, command: Hash) -> bool {
         self.pool.is_ready(command)
     }
 
@@ -214,6 +216,9 @@ impl Replica {
         self.pool.tick(now.ms, &mut self.effects);
         self.follow_rounds(now);
         while let Some(step) = self.next_step(now) {
+            if let Step::Made(block) = &step {
+                self.pool.proposed(now.ms, block);
+            }
             self.take(step);
             self.follow_rounds(now);
         }
@@ -221,8 +226,8 @@ impl Replica {
         if self.has_work() && now.ms >= self.repeat_ms {
             self.repeat(now);
         }
-        if self.asked_for <= self.head.height && self.rounds.lacks_block() {
-            (self.asked_for, self.status_ms) = (self.head.height + 1, 0);
+        if self.rounds.lacks_block() {
+            self.want(self.head.height + 1);
         }
         if now.ms >= self.status_ms {
             self.status_ms = now.ms + AGAIN_MS;
@@ -267,7 +272,11 @@ impl Replica {
             peer.may_wish_ms = now.ms + WISH_EVERY_MS;
             self.want(wanted.min(self.head.height + WINDOW));
         }
-        if decided < self.head.height {
+        // Under load, most statuses are one height behind when they arrive.
+        let may_be_under_way = decided.saturating_add(1) == self.head.height
+            && wanted <= decided
+            && now.ms < self.height_began_ms + LAGS_AFTER_MS;
+        if decided < self.head.height && !may_be_under_way {
             self.effects.push(Effect::CatchUp(from, decided + 1));
         } else if decided > self.head.height + 1 && self.asked_for <= self.head.height {
             (self.asked_for, self.status_ms) = (self.head.height + 1, 0);
@@ -336,6 +345,7 @@ impl Replica {
             || valid_round.is_some()
             || vote.by == self.group.me
             || self.rounds.has_voted(vote.by, round, phase)
+            || (phase == Phase::Prevote && self.rounds.has_polka(round, block))
             || (round > self.rounds.round() && self.rounds.votes_ahead(vote.by) >= EARLY_MAX)
             || !self.group.has_signed(&vote)
         {
@@ -375,6 +385,7 @@ impl Replica {
         if is_new && !self.accepts(now, by, block) {
             self.take(Step::Timeout(Phase::Propose));
         }
+        self.pool.proposed(now.ms, block);
         self.take(Step::Proposal(proposal));
     }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use dfs_common::MetaId;
-use dfs_common::wire::byzantine::WITNESSES;
+use dfs_common::wire::byzantine::{QUORUM, WITNESSES};
 use malachitebft_core_driver::{Driver, Input, Output, ThresholdParams};
 use malachitebft_core_types::{
     NilOrVal, PolkaCertificate, PolkaSignature, Round, SignedMessage, Timeout, TimeoutKind, Validity, VoteType,
@@ -112,6 +112,11 @@ impl Rounds {
             .filter(|vote| vote.what == wanted)
             .copied()
             .collect()
+    }
+
+    /// Whether three have prevoted for this block, so that a fourth signature is not worth checking.
+    pub(crate) fn has_polka(&self, round: u32, block: Option<Hash>) -> bool {
+        block.is_some() && self.votes_for(round, Phase::Prevote, block).len() >= QUORUM
     }
 
     /// Whether an honest replica works on this height.

@@ -113,7 +113,7 @@ impl Findings {
                 HealthCode::NodeOutvoted,
                 &name,
                 format!("{name} gave {reader} other blocks of chunk {chunk} than the rest of its chain has"),
-                format!("copy its chains to other nodes: dfs node drain {name}"),
+                format!("unless it rebuilds its store within a minute, copy its chains to other nodes: dfs node drain {name}"),
             );
         }
     }

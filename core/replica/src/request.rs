@@ -40,6 +40,7 @@ pub const fn target(request: &StorageRequest) -> Option<(ChainId, Epoch)> {
         | StorageRequest::Present(_)
         | StorageRequest::Snapshots(_)
         | StorageRequest::SnapshotSpace
+        | StorageRequest::Recheck { .. }
         | StorageRequest::Written(_)
         | StorageRequest::NodeStatus => None,
     }
@@ -186,6 +187,7 @@ impl NeighbourRequest {
             | StorageRequest::Present(_)
             | StorageRequest::Snapshots(_)
             | StorageRequest::SnapshotSpace
+            | StorageRequest::Recheck { .. }
             | StorageRequest::Written(_)
             | StorageRequest::NodeStatus => return None,
         })

@@ -14,7 +14,16 @@ use crate::{config, moment, output};
 
 /// Programs find these in the JSON of every release, also if nobody has used them in the period.
 const ALWAYS_LISTED: [&str; 10] = [
-    "create", "flush", "fsync", "getxattr", "listxattr", "lookup", "open", "read", "unlink", "write",
+    "create",
+    "flush",
+    "fsync",
+    "getxattr",
+    "listxattr",
+    "lookup",
+    "open",
+    "read",
+    "unlink",
+    "write",
 ];
 
 /// The recording can be reported while the cluster is down.

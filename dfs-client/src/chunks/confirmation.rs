@@ -7,9 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::Lane;
 use dfs_common::wire::byzantine::Outvoted;
 use dfs_common::wire::read_digest::digest_of_blocks;
-use dfs_common::{ChainInfo, ChunkId, ErrorCode, Level, Result, RetryClass, StorageId};
+use dfs_common::wire::storage::StorageRequest;
+use dfs_common::{ChainId, ChainInfo, ChunkId, ErrorCode, Level, Result, RetryClass, StorageId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -171,23 +173,22 @@ impl Chunks {
             // damaged.
             agreeing.sort_by_key(|(_, found)| found.node == first.node);
             let version = agreeing.iter().map(|(_, found)| found.version).min();
-            let complete = agreeing
-                .iter()
-                .filter(|(_, found)| is_complete(chain, found.node, read.level))
-                .count();
             match (agreeing.pop().zip(version), odd.into_iter().next()) {
                 (Some(((_, found), version)), None) => return Ok(Found { version, ..found }),
                 (Some(((_, found), version)), Some((_, odd))) => {
-                    let only_lags = odd.version < version && !is_complete(chain, odd.node, read.level);
-                    let is_steady = steady
-                        >= if complete > 1 || odd.version <= version {
-                            1
-                        } else {
-                            STEADY_ROUNDS - 1
-                        };
+                    // The tail has only what the second member has sent it. So those two may agree because
+                    // the second one keeps a write from the tail and from this reader.
+                    let is_ahead = chain.head() == Some(odd.node) && odd.version > version;
+                    let only_lags = if is_ahead {
+                        read.level == Level::One
+                    } else {
+                        odd.version < version && !is_complete(chain, odd.node, read.level)
+                    };
+                    let is_steady = steady > 0 && !is_ahead;
                     if is_steady && !only_lags {
                         self.outvote(
                             distrust,
+                            read.chain,
                             Outvoted {
                                 node: odd.node,
                                 chunk: read.chunk,
@@ -206,13 +207,28 @@ impl Chunks {
         Err(Disputed(read.chunk).into())
     }
 
-    fn outvote(&self, distrust: &Mutex<Distrust>, what: Outvoted) {
+    /// Names the node to the group, and asks it to compare its copy with the others.
+    fn outvote(&self, distrust: &Mutex<Distrust>, chain: ChainId, what: Outvoted) {
         let before = distrust.lock().get(&what.node).copied();
         if before.is_some_and(|at| at.elapsed() < DISTRUSTED_FOR) {
             return;
         }
         distrust.lock().insert(what.node, Instant::now());
         tracing::error!(node = %what.node, chunk = %what.chunk, "a storage node has returned other blocks than the rest of its chain has");
+        if let Some(address) = self.routing.current().address(what.node) {
+            let (network, request) = (
+                self.network.clone(),
+                StorageRequest::Recheck {
+                    chain,
+                    chunk: what.chunk,
+                },
+            );
+            tokio::spawn(async move {
+                network
+                    .storage((what.node, address), Lane::Control, &request, &[], 5 * ATTEMPT)
+                    .await
+            });
+        }
         let session = Arc::clone(&self.session);
         tokio::spawn(async move { session.report_outvoted(what, Instant::now() + 5 * ATTEMPT).await });
     }

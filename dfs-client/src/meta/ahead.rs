@@ -33,6 +33,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+pub(super) use self::reporting::Batching;
 use super::held::{Departed, Foreseen, Held, Known};
 use super::reason::Reason;
 use super::refusals::{Refusals, ReportedUpTo};
@@ -144,6 +145,7 @@ impl Inner {
 #[derive(Debug)]
 pub(super) struct Ahead {
     pub(super) inner: Mutex<Inner>,
+    batching: Batching,
     work: Notify,
     urgent: Notify,
     /// The last change that was answered, successfully or not.
@@ -232,13 +234,14 @@ impl Drop for Leaving<'_> {
 }
 
 impl Ahead {
-    pub(super) fn new(sequence: &Sequence) -> Self {
+    pub(super) fn new(sequence: &Sequence, batching: Batching) -> Self {
         Self {
             inner: Mutex::new(Inner {
                 held: Held::new(sequence.clone()),
                 changed: EventLog::new(sequence.clone()),
                 ..Inner::default()
             }),
+            batching,
             work: Notify::new(),
 
             urgent: Notify::new(),

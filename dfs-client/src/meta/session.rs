@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, RwLock, watch};
 use tokio::time::Instant;
 
-use super::ahead::Ahead;
+use super::ahead::{Ahead, Batching};
 use super::gate::Pause;
 use super::leases::Leases;
 use super::opens::OpenSet;
@@ -117,10 +117,15 @@ impl Session {
         let file_clock = FileClock::default();
         let life = open_session(&leader, &own, &file_clock, deadline).await?;
         let events = Sequence::default();
+        let batching = if leader.is_byzantine() {
+            Batching::BYZANTINE
+        } else {
+            Batching::RAFT
+        };
         Ok(Arc::new(Self {
             leader,
             routing,
-            ahead: Ahead::new(&events),
+            ahead: Ahead::new(&events, batching),
             file_clock,
             keys,
             own,

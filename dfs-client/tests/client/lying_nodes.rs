@@ -10,7 +10,7 @@ use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::Caller;
 use dfs_common::wire::read_digest::digest_of_blocks;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{ChunkId, InodeId, MetaId, StorageId, ValidName};
+use dfs_common::{ChainInfo, ChunkId, InodeId, MetaId, StorageId, ValidName};
 use parking_lot::Mutex;
 
 use crate::harness::cluster::{Cluster, Servers};
@@ -23,6 +23,8 @@ enum Lie {
     /// With the version that the chunk has now.
     OldBlocksAsNew,
     Holes,
+    /// The second member returns old blocks, and has kept the new ones from the tail.
+    Withholds,
 }
 
 #[derive(Default)]
@@ -30,9 +32,10 @@ struct Seen {
     first_answers: BTreeMap<ChunkId, (StorageResponse, Bytes)>,
     lies: u32,
     outvoted: BTreeSet<StorageId>,
+    rechecked: BTreeSet<StorageId>,
 }
 
-struct Lying(End, Option<(StorageId, Lie)>, Arc<Mutex<Seen>>);
+struct Lying(End, Option<(StorageId, Lie)>, Arc<Mutex<Seen>>, Arc<Cluster>);
 
 impl Transport for Lying {
     fn meta<'a>(&'a self, server: MetaId, request: &'a MetaRequest) -> Reply<'a, MetaResponse> {
@@ -49,9 +52,20 @@ impl Transport for Lying {
         payload: &'a [Bytes],
     ) -> Reply<'a, (StorageResponse, Bytes)> {
         Box::pin(async move {
+            if matches!(request, StorageRequest::Recheck { .. }) {
+                self.2.lock().rechecked.insert(node);
+                return Ok((StorageResponse::Rechecking, Bytes::new()));
+            }
             let mut answer = self.0.storage(node, request, payload).await?;
-            let (StorageRequest::Read { chunk, only_digest, .. }, &StorageResponse::Read { version, .. }) =
-                (request, &answer.0)
+            let (
+                StorageRequest::Read {
+                    chain,
+                    chunk,
+                    only_digest,
+                    ..
+                },
+                &StorageResponse::Read { version, .. },
+            ) = (request, &answer.0)
             else {
                 return Ok(answer);
             };
@@ -61,7 +75,15 @@ impl Transport for Lying {
                 .entry(*chunk)
                 .or_insert_with(|| answer.clone())
                 .clone();
-            if let Some((_, lie)) = self.1.filter(|&(liar, _)| liar == node) {
+            let is_head = self.3.state.routing().chain(*chain).and_then(ChainInfo::head) == Some(node);
+            let lies = |&(liar, lie): &(StorageId, Lie)| {
+                if matches!(lie, Lie::Withholds) {
+                    !is_head
+                } else {
+                    liar == node
+                }
+            };
+            if let Some((_, lie)) = self.1.filter(lies) {
                 seen.lies += 1;
                 answer = match (lie, old) {
                     (Lie::OldBlocksAsNew, (StorageResponse::Read { runs, .. }, bytes)) => {
@@ -93,7 +115,12 @@ async fn wrong_reads(liar: (StorageId, Lie), confirm_reads: bool, seen: &Arc<Mut
         options.config.confirm_reads = confirm_reads;
         Client::connect_over(
             options,
-            Arc::new(Lying(End(Wire::new(&cluster, seed)), liar, Arc::clone(seen))),
+            Arc::new(Lying(
+                End(Wire::new(&cluster, seed)),
+                liar,
+                Arc::clone(seen),
+                Arc::clone(&cluster),
+            )),
         )
         .await
         .unwrap()
@@ -114,7 +141,7 @@ async fn wrong_reads(liar: (StorageId, Lie), confirm_reads: bool, seen: &Arc<Mut
             )
             .await
             .unwrap();
-        client.read(handle, 0, 8_192).await.unwrap()
+        client.read(handle, 0, 8_192).await
     };
 
     let mut wrong = 0;
@@ -130,7 +157,10 @@ async fn wrong_reads(liar: (StorageId, Lie), confirm_reads: bool, seen: &Arc<Mut
         for (byte, reader) in [(1, &early), (2, &late)] {
             writer.write(handle, 0, vec![byte; 8_192].into()).await.unwrap();
             writer.fsync(handle, SyncScope::All).await.unwrap();
-            wrong += usize::from(read(reader, file.inode).await[..] != [byte; 8_192]);
+            match read(reader, file.inode).await {
+                Ok(bytes) => wrong += usize::from(bytes[..] != [byte; 8_192]),
+                Err(error) => assert!(matches!(liar.1, Lie::Withholds), "{error}"),
+            }
         }
     }
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -144,7 +174,13 @@ async fn a_node_that_lies_is_outvoted_in_every_position() {
         for node in (1..=3).map(StorageId) {
             let seen = Arc::default();
             assert_eq!(wrong_reads((node, lie), true, &seen).await, 0, "{lie:?} of {node}");
-            let Seen { lies, outvoted, .. } = std::mem::take(&mut *seen.lock());
+            let Seen {
+                lies,
+                outvoted,
+                rechecked,
+                ..
+            } = std::mem::take(&mut *seen.lock());
+            assert_eq!(rechecked, outvoted);
             assert_eq!(outvoted, (lies > 0).then_some(node).into_iter().collect(), "{lie:?}");
             told += lies;
             if matches!(lie, Lie::OldBlocks) {
@@ -156,4 +192,12 @@ async fn a_node_that_lies_is_outvoted_in_every_position() {
             "{lie:?} does no harm anyway"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_member_that_withholds_a_write_does_not_outvote_the_head() {
+    let seen = Arc::default();
+    assert_eq!(wrong_reads((StorageId(0), Lie::Withholds), true, &seen).await, 0);
+    let Seen { lies, outvoted, .. } = std::mem::take(&mut *seen.lock());
+    assert!(lies > 0 && outvoted.is_empty(), "{outvoted:?}");
 }

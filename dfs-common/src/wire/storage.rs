@@ -252,6 +252,11 @@ pub enum StorageRequest {
     SnapshotSpace,
     /// For administrators.
     Written(WrittenQuery),
+    /// From a reader that has outvoted the node. It compares its copy with the other members'.
+    Recheck {
+        chain: ChainId,
+        chunk: ChunkId,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -493,6 +498,7 @@ pub enum StorageResponse {
         data: Vec<DataId>,
         next: Option<ChunkId>,
     },
+    Rechecking,
 }
 
 /// Progress and findings of a node's scrub.

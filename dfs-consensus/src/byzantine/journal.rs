@@ -44,8 +44,8 @@ fn log_id(index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(1, 0), index)
 }
 
-/// Returns the outcome of each command.
-pub(super) fn apply(machine: &dyn StateMachine, block: &Block) -> Result<Vec<Vec<u8>>, ConsensusError> {
+/// Applies a block, and returns the outcome of each command.
+pub fn apply(machine: &dyn StateMachine, block: &Block) -> Result<Vec<Vec<u8>>, ConsensusError> {
     let failed = |error: dfs_common::Error| ConsensusError::Machine(error.into());
     let time = codec::encode(&block.time).map_err(failed)?;
     let commands: Vec<Vec<u8>> = block
@@ -100,6 +100,8 @@ pub(super) struct Journal {
     /// The lowest height whose decision is here, and the entry of each from there on.
     first_height: u64,
     indexes: VecDeque<u64>,
+    /// Not handed to the log yet.
+    unwritten: Vec<Record>,
 }
 
 impl Journal {
@@ -128,6 +130,7 @@ impl Journal {
             next_index,
             first_height: 0,
             indexes: VecDeque::new(),
+            unwritten: Vec::new(),
         };
         let snapshot = snapshots.current().and_then(|(meta, _)| meta.last_log_id).map(head_of);
         let base = snapshot.unwrap_or(Head {
@@ -256,11 +259,27 @@ impl Journal {
         indexes
     }
 
+    /// Every write to the log costs a sync. So steps wait until this replica sends what follows from
+    /// them, and a decision makes them needless.
+    pub(super) fn append(&mut self, records: Vec<Record>) -> Result<(), ConsensusError> {
+        let is_step = |record: &Record| matches!(record, Record::Step(_));
+        for record in records {
+            if record.decision().is_some() {
+                self.unwritten.retain(|earlier| !is_step(earlier));
+            }
+            self.unwritten.push(record);
+        }
+        if self.unwritten.iter().all(is_step) {
+            return Ok(());
+        }
+        self.write()
+    }
+
     /// Returns before the records are on the disk.
-    pub(super) fn append(&mut self, records: &[Record]) -> Result<(), ConsensusError> {
+    pub(super) fn write(&mut self) -> Result<(), ConsensusError> {
         let mut batches: Vec<Vec<Bytes>> = Vec::new();
         let mut bytes = ENTRY_BYTES;
-        for record in records {
+        for record in &std::mem::take(&mut self.unwritten) {
             let encoded = codec::encode(record).map_err(super::stopped)?;
             bytes += encoded.len();
             if let Some(batch) = batches.last_mut().filter(|_| bytes <= ENTRY_BYTES) {
@@ -286,7 +305,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Waits until all records are on the disk.
+    /// Waits until the records that were written are on the disk.
     pub(super) async fn sync(&self) -> Result<(), LogError> {
         match self.next_index.checked_sub(1) {
             Some(last) => self.log.durable(log_id(last)).await,

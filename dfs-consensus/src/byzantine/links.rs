@@ -19,7 +19,6 @@ pub(super) const KIND_GREETING: u8 = 17;
 pub(super) const KIND_SNAPSHOT_READ: u8 = 18;
 
 const QUEUED_MAX: usize = 4_096;
-const IN_FLIGHT_MAX: usize = 4;
 const DEADLINE: Duration = Duration::from_secs(1);
 const BACKOFF: Duration = Duration::from_millis(50);
 
@@ -34,19 +33,8 @@ pub(super) struct Links {
     links: BTreeMap<MetaId, Link>,
 }
 
-async fn send(transport: &dyn Transport, to: MetaId, messages: &[Message]) {
-    if let Ok(body) = codec::encode(messages)
-        && transport.send(to, KIND_MESSAGES, body, DEADLINE).await.is_err()
-    {
-        tokio::time::sleep(BACKOFF).await;
-    }
-}
-
 async fn keep_sending(transport: Arc<dyn Transport>, to: MetaId, mut queue: mpsc::Receiver<Message>) {
-    let places = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
-    while let Ok(place) = Arc::clone(&places).acquire_owned().await
-        && let Some(first) = queue.recv().await
-    {
+    while let Some(first) = queue.recv().await {
         let (mut bytes, mut batch) = (first.size_bytes(), vec![first]);
         while bytes < BATCH_BYTES
             && let Ok(next) = queue.try_recv()
@@ -54,11 +42,13 @@ async fn keep_sending(transport: Arc<dyn Transport>, to: MetaId, mut queue: mpsc
             bytes += next.size_bytes();
             batch.push(next);
         }
-        let transport = Arc::clone(&transport);
-        tokio::spawn(async move {
-            send(&*transport, to, &batch).await;
-            drop(place);
-        });
+        if let Ok(body) = codec::encode(&batch)
+            && transport.post(to, KIND_MESSAGES, body, DEADLINE).await.is_err()
+        {
+            // What has piled up is out of date when the server is back.
+            while queue.try_recv().is_ok() {}
+            tokio::time::sleep(BACKOFF).await;
+        }
     }
 }
 
@@ -113,7 +103,9 @@ impl Links {
             match tokio::task::spawn_blocking(move || read_decisions(&log, from, &indexes)).await {
                 Ok(Ok(decisions)) => {
                     let messages: Vec<_> = decisions.into_iter().map(Message::Decided).chain([status]).collect();
-                    send(&*transport, to, &messages).await;
+                    if let Ok(body) = codec::encode(&messages) {
+                        let _ = transport.send(to, KIND_MESSAGES, body, DEADLINE).await;
+                    }
                 }
                 Ok(Err(error)) => {
                     tracing::warn!(%error, server = %to, "a server that lags cannot be sent its decisions");

@@ -4,13 +4,13 @@
 //! endorse, so a command takes effect when three servers have proposed the same bytes. The state
 //! machine gets them with the block's time in front.
 
+mod event;
 mod greetings;
 mod journal;
 mod keyring;
 mod links;
 mod task;
 mod transfer;
-mod waiters;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,16 +25,18 @@ use dfs_metrics::{CONSENSUS, ConsensusStep};
 use dfs_net::{BoxFuture, CancellationToken};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
+use self::event::Event;
+pub use self::event::Reply;
 use self::greetings::{Greetings, Progress};
 use self::journal::Journal;
+pub use self::journal::apply as apply_block;
 pub(crate) use self::journal::position_of;
 pub use self::keyring::Conviction;
 use self::keyring::Keyring;
 use self::links::{KIND_GREETING, KIND_MESSAGES, KIND_SNAPSHOT_READ, Links};
 use self::task::Task;
 use self::transfer::Transfer;
-use self::waiters::{Event, Waiter};
-use crate::engine::{Consensus, ConsensusStatus, Leadership};
+use crate::engine::{Consensus, ConsensusStatus, Endorser, Leadership};
 use crate::error::{ConsensusError, Refusal};
 use crate::network::Transport;
 use crate::options::RaftOptions;
@@ -142,9 +144,16 @@ impl ByzantineConsensus {
         })
     }
 
-    /// Like [`Consensus::propose`], but gives up after `patience` unless two others endorse the
-    /// command.
-    pub async fn endorse(
+    /// Whether messages of this kind belong to this engine, and not to Raft.
+    #[must_use]
+    pub const fn sends(kind: u8) -> bool {
+        kind >= KIND_MESSAGES
+    }
+}
+
+#[async_trait]
+impl Endorser for ByzantineConsensus {
+    async fn endorse(
         &self,
         command: Vec<u8>,
         patience: Duration,
@@ -154,21 +163,18 @@ impl ByzantineConsensus {
             return Err(ConsensusError::TooBig(command.len()));
         }
         let timed = CONSENSUS.begin_within(ConsensusStep::Propose, deadline);
-        let (reply, answer) = oneshot::channel();
+        let (reply, outcome) = Reply::within(deadline);
         self.submit(Event::Endorse(
             command.into(),
-            Waiter::new(reply, patience + 2 * self.greetings.round_trip()),
+            reply,
+            patience + 2 * self.greetings.round_trip(),
         ))?;
-        let outcome = match tokio::time::timeout(deadline, answer).await {
-            Ok(answer) => answer.unwrap_or_else(|_| Err(ConsensusError::NotLeader { leader: None })),
-            Err(_) => Err(ConsensusError::Timeout(deadline.as_millis() as u64)),
-        };
+        let outcome = outcome.await;
         timed.end(outcome.as_ref().err().map(ConsensusError::code));
         outcome
     }
 
-    /// Returns when every command that this server has given up is applied, or never will be.
-    pub async fn settle(&self) {
+    async fn settle(&self) {
         let (reply, height) = oneshot::channel();
         if self.events.send(Event::Settle(reply)).await.is_ok()
             && let Ok(height) = height.await
@@ -177,22 +183,12 @@ impl ByzantineConsensus {
         }
     }
 
-    /// The servers that are banned here.
-    pub fn bans(&self) -> Vec<Ban> {
+    fn bans(&self) -> Vec<Ban> {
         self.keyring.bans()
     }
 
-    /// Bans a server here, if the proof holds. Returns whether it does.
-    pub fn ban(&self, ban: &Ban) -> bool {
+    fn ban(&self, ban: &Ban) -> bool {
         self.keyring.ban(ban)
-    }
-}
-
-impl ByzantineConsensus {
-    /// Whether messages of this kind belong to this engine, and not to Raft.
-    #[must_use]
-    pub const fn sends(kind: u8) -> bool {
-        kind >= KIND_MESSAGES
     }
 }
 
@@ -241,7 +237,7 @@ impl Consensus for ByzantineConsensus {
                 )
             }
             KIND_SNAPSHOT_READ => self.transfer.read(codec::decode(body)?).await,
-            _ => Err(Refusal::UnknownKind { from, kind }.into()),
+            _ => Err(Refusal::unknown_kind(from, kind).into()),
         }
     }
 

@@ -4,17 +4,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use dfs_bft::{Block, Effect, Group, Hash, Head, Now, Record, Replica, Resumed, WINDOW};
+use dfs_bft::{Block, Effect, Group, Head, Member, Now, Record, Replica, Resumed};
 use dfs_common::wire::byzantine::QUORUM;
 use dfs_net::{BootInstant, CancellationToken, wall_clock};
 use tokio::sync::{mpsc, watch};
 
+use super::event::{Event, Reply};
 use super::greetings::{Greetings, Progress};
 use super::journal::{self, Journal};
 use super::keyring::Keyring;
 use super::links::Links;
 use super::transfer::Transfer;
-use super::waiters::{Event, Waiters};
 use crate::clocks::Reading;
 use crate::engine::Leadership;
 use crate::error::ConsensusError;
@@ -34,27 +34,15 @@ const SNAPSHOT_EVERY: u64 = 50_000;
 /// A larger block is applied on a thread that may block.
 const INLINE_BYTES: usize = 4 << 10;
 
-/// Whether this server answers requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
-    CatchingUp,
-    /// Until this height, what it has endorsed before its start may still take effect.
-    Settling(u64),
-    /// Since this height, which is its term.
-    Serving(u64),
-}
-
 pub(super) struct Task {
     options: Arc<RaftOptions>,
     keyring: Arc<Keyring>,
     greetings: Arc<Greetings>,
     transfer: Arc<Transfer>,
     group: Group,
-    replica: Replica,
+    member: Member<Reply>,
     journal: Journal,
     links: Links,
-    waiters: Waiters,
-    standing: Standing,
     leadership: watch::Sender<Leadership>,
     progress: watch::Sender<Progress>,
     started: Instant,
@@ -84,22 +72,20 @@ impl Task {
     ) -> Self {
         let (started, round_trip) = (Instant::now(), Duration::ZERO);
         let replica = Replica::new(group.clone(), now(&options, started, round_trip), resumed);
-        let (waiters, standing, looked) = (Waiters::default(), Standing::CatchingUp, started);
+
         let mut this = Self {
             options,
             keyring,
             greetings,
             transfer,
             group,
-            replica,
+            member: Member::new(replica),
             journal,
             links,
-            waiters,
-            standing,
             leadership,
             progress,
             started,
-            looked,
+            looked: started,
             wished: started,
             round_trip,
         };
@@ -126,7 +112,11 @@ impl Task {
     async fn work(&mut self, events: &mut mpsc::Receiver<Event>) -> Result<(), ConsensusError> {
         let mut batch = Vec::new();
         loop {
-            let tick = if self.replica.is_busy() { BUSY_TICK } else { IDLE_TICK };
+            let tick = if self.member.replica.is_busy() {
+                BUSY_TICK
+            } else {
+                IDLE_TICK
+            };
             let _ = tokio::time::timeout(tick, events.recv_many(&mut batch, EVENTS_TOGETHER)).await;
             // A command that is decided in this batch must find its caller waiting.
             batch.sort_by_key(|event| matches!(event, Event::Messages(..)));
@@ -136,7 +126,7 @@ impl Task {
             if self.looked.elapsed() >= LOOK_EVERY {
                 self.look();
             }
-            let effects = self.replica.advance(self.now());
+            let effects = self.member.replica.advance(self.now());
             self.carry_out(effects).await?;
             self.publish();
         }
@@ -147,21 +137,16 @@ impl Task {
         match event {
             Event::Messages(from, messages, _place) => {
                 for message in messages {
-                    self.replica.receive(now, from, message);
+                    self.member.replica.receive(now, from, message);
                 }
             }
-            Event::Endorse(command, waiter) => {
-                if matches!(self.standing, Standing::Serving(_)) && self.waiters.add(Hash::of(&command), waiter) {
-                    self.replica.endorse(now, command);
-                }
+            Event::Endorse(command, reply, patience) => {
+                self.member.endorse(now, command, reply, patience.as_millis() as u64);
             }
             Event::Settle(reply) => {
-                self.waiters.sweep(&mut self.replica);
-                let height = self.replica.head().height + WINDOW;
-                self.replica.want(height);
-                let _ = reply.send(height);
+                let _ = reply.send(self.member.settle(now));
             }
-            Event::Install(head, path, _reply) if head.height > self.replica.head().height => {
+            Event::Install(head, path, _reply) if head.height > self.member.replica.head().height => {
                 self.install(head, path).await?;
             }
             Event::Install(..) => {}
@@ -171,11 +156,11 @@ impl Task {
 
     fn look(&mut self) {
         (self.looked, self.round_trip) = (Instant::now(), self.greetings.round_trip());
-        self.replica.set_banned(self.keyring.banned());
-        self.waiters.sweep(&mut self.replica);
+        self.member.replica.set_banned(self.keyring.banned());
+        self.member.sweep(self.now());
 
         // An idle group replaces its primary too, so that the next command need not wait for that.
-        let head = self.replica.head();
+        let head = self.member.replica.head();
         let answering = self
             .group
             .members
@@ -185,7 +170,7 @@ impl Task {
         let has_primary = answering >= QUORUM && self.greetings.answers(head.primary);
         if answering >= QUORUM && !has_primary && self.wished.elapsed() >= WISH_EVERY {
             self.wished = Instant::now();
-            self.replica.want(head.height + 1);
+            self.member.replica.want(head.height + 1);
         }
         let leader = (answering >= QUORUM).then_some(head.primary);
         if self
@@ -195,7 +180,7 @@ impl Task {
             tracing::info!(primary = leader.map(|it| it.0), "the primary has changed");
         }
 
-        if let Some(offer) = self.transfer.offer().filter(|_| self.replica.votes()) {
+        if let Some(offer) = self.transfer.offer().filter(|_| self.member.replica.votes()) {
             self.journal
                 .purge(offer.height.saturating_sub(self.options.keep_behind_snapshot));
         }
@@ -213,18 +198,20 @@ impl Task {
                         to,
                         &self.journal.log,
                         (from, self.journal.indexes_from(from)),
-                        self.replica.status(),
+                        self.member.replica.status(),
                     );
                 }
                 Effect::Convict(evidence) => self.keyring.convict(&evidence),
             }
         }
-        self.journal.append(&records)?;
+        let decisions: Vec<_> = records.iter().filter_map(Record::decision).cloned().collect();
+        self.journal.append(records)?;
+        if !binding.is_empty() {
+            self.journal.write()?;
+        }
         // A decision need not be on this disk: two honest servers have their precommits on theirs.
-        for record in &records {
-            if let Record::Decided(decision) = record {
-                self.apply(&decision.block).await?;
-            }
+        for decision in decisions {
+            self.apply(&decision.block).await?;
         }
         if !binding.is_empty() {
             self.journal.sync().await?;
@@ -242,9 +229,7 @@ impl Task {
         } else {
             blocking(apply)
         }?;
-        for (entry, outcome) in block.entries.iter().zip(outcomes) {
-            self.waiters.applied(Hash::of(&entry.command), outcome);
-        }
+        self.member.applied(self.now(), block, outcomes);
         if block
             .height
             .is_multiple_of(self.options.snapshot_every.min(SNAPSHOT_EVERY))
@@ -255,50 +240,38 @@ impl Task {
     }
 
     async fn install(&mut self, base: Head, path: PathBuf) -> Result<(), ConsensusError> {
-        let Some(until) = self.replica.silent_until() else {
+        let Some(until) = self.member.replica.silent_until() else {
             return Ok(());
         };
         tracing::info!(
             height = base.height,
             "the applied state is replaced by a snapshot of the others"
         );
-        (self.standing, self.waiters) = (Standing::CatchingUp, Waiters::default());
-        self.publish();
-        // The steps in the journal are of a height that is over. A start must not take them again.
         let until = until.max(base.height);
-        self.journal.append(&[Record::SilentUntil(until)])?;
-        self.journal.sync().await?;
-        self.transfer.install(path).await?;
-        self.journal.skip_to(base.height + 1);
         let resumed = Resumed {
             base,
             decisions: Vec::new(),
             steps: Vec::new(),
             silent_until: Some(until),
         };
-        self.replica = Replica::new(self.group.clone(), self.now(), resumed);
+        self.member = Member::new(Replica::new(self.group.clone(), self.now(), resumed));
+        self.leadership.send_modify(|known| known.is_self = false);
+        self.progress.send_modify(|known| known.takes_part = false);
+        // The steps in the journal are of a height that is over. A start must not take them again.
+        self.journal.append(vec![Record::SilentUntil(until)])?;
+        self.journal.sync().await?;
+        self.transfer.install(path).await?;
+        self.journal.skip_to(base.height + 1);
         Ok(())
     }
 
     fn publish(&mut self) {
-        let (height, votes) = (self.replica.head().height, self.replica.votes());
-        match self.standing {
-            Standing::CatchingUp if votes && self.replica.decided_elsewhere().is_some_and(|other| height >= other) => {
-                self.standing = Standing::Settling(height + WINDOW);
-                self.replica.want(height + WINDOW);
-            }
-            Standing::CatchingUp => self.replica.want(self.replica.silent_until().unwrap_or(0)),
-            Standing::Settling(term) if height >= term => self.standing = Standing::Serving(term),
-            Standing::Settling(_) | Standing::Serving(_) => {}
-        }
+        self.member.follow();
+        let (height, term) = (self.member.replica.head().height, self.member.term());
         self.leadership.send_if_modified(|known| {
-            let (is_self, term) = match self.standing {
-                Standing::Serving(term) => (true, term),
-                _ => (false, known.term),
-            };
             let now = Leadership {
-                term,
-                is_self,
+                term: term.unwrap_or(known.term),
+                is_self: term.is_some(),
                 ..*known
             };
             std::mem::replace(known, now) != now
@@ -306,7 +279,7 @@ impl Task {
         let progress = Progress {
             height,
             first_height: self.journal.first_height(),
-            takes_part: matches!(self.standing, Standing::Serving(_)),
+            takes_part: term.is_some(),
             stopped: None,
         };
         self.progress

@@ -13,11 +13,11 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
+use super::event::Event;
 use super::greetings::{Greetings, Offer, Progress};
 use super::journal::head_of;
 use super::links::KIND_SNAPSHOT_READ;
 use super::stopped;
-use super::waiters::Event;
 use crate::error::{ConsensusError, LogError};
 use crate::network::Transport;
 use crate::snapshot::{Exported, Snapshots};

@@ -5,18 +5,15 @@
 //! list, and the others check it against what they know (`tasks/seconding.rs`).
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use dfs_common::clone::BaseId;
 use dfs_common::wire::byzantine::{Ban, MEMBERS};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse};
+use dfs_common::wire::meta::MetaRequest;
 use dfs_common::wire::snapshots::{NewSnapshots, Unpaused};
 use dfs_common::{InodeId, Problem, SessionId, TrashId, codec};
 use serde::{Deserialize, Serialize};
 
 use super::shared::Shared;
-
-const DEADLINE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Chore {
@@ -38,25 +35,17 @@ impl Shared {
         let Ok(request) = codec::encode(&chore()).map(MetaRequest::Chore).map(Arc::new) else {
             return;
         };
-        byzantine.group.hear(&self.routing.borrow().meta);
-        for server in byzantine.group.ids().into_iter().filter(|&server| server != self.me) {
-            let (byzantine, request) = (Arc::clone(byzantine), Arc::clone(&request));
-            tokio::spawn(async move {
-                byzantine
-                    .group
-                    .ask_one::<MetaResponse>(server, &*request, DEADLINE)
-                    .await
-            });
-        }
+        let mut others = self.routing.borrow().meta.clone();
+        others.remove(&self.me);
+        Arc::clone(&byzantine.colleagues).tell(&others, request);
     }
 
     /// Whether this server begins the work that is too heavy to do four times. The turn changes
     /// every second, so that no server can keep it from being done.
     pub(super) fn has_turn(&self) -> bool {
-        self.byzantine.as_ref().is_none_or(|byzantine| {
-            let (mut servers, second) = (byzantine.group.ids(), self.clock.command_time().to_parts().0);
-            servers.sort_unstable();
-            servers.get(second.unsigned_abs() as usize % MEMBERS) == Some(&self.me)
-        })
+        self.byzantine.is_none() || {
+            let turn = self.clock.command_time().to_parts().0.unsigned_abs() as usize % MEMBERS;
+            self.routing.borrow().meta.keys().nth(turn) == Some(&self.me)
+        }
     }
 }

@@ -57,6 +57,8 @@ enum Start {
 #[derive(Debug)]
 pub(super) struct Clock {
     start: Start,
+    /// `None`: the machine's wall clock counts.
+    date_of_start: Option<Timestamp>,
     /// Readings of the other metadata servers' clocks.
     others: Arc<Mutex<Clocks>>,
     /// Time of the last command that was proposed or applied here.
@@ -67,6 +69,7 @@ impl Clock {
     pub(super) fn new(others: Arc<Mutex<Clocks>>) -> Self {
         Self {
             start: Start::System(BootInstant::now()),
+            date_of_start: None,
             others,
             newest: Mutex::new(None),
         }
@@ -76,6 +79,14 @@ impl Clock {
         Self {
             start: Start::Simulated(Box::new(start)),
             ..Self::new(Arc::default())
+        }
+    }
+
+    /// The wall clock then follows the simulated one.
+    pub(super) fn started_at(self, date: Timestamp) -> Self {
+        Self {
+            date_of_start: Some(date),
+            ..self
         }
     }
 
@@ -91,7 +102,11 @@ impl Clock {
     /// small differences between the servers' clocks. It does if the last command came from a
     /// leader whose clock was wrong.
     pub(super) fn command_time(&self) -> Timestamp {
-        self.command_time_at(own_clock())
+        let mut own = own_clock();
+        if let Some(date) = self.date_of_start {
+            own.wall = Timestamp::from_nanos(date.nanos + self.now().ms.cast_signed() * 1_000_000);
+        }
+        self.command_time_at(own)
     }
 
     fn command_time_at(&self, own: Reading) -> Timestamp {

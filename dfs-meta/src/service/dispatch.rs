@@ -54,19 +54,8 @@ pub(super) async fn answer(shared: &Arc<Shared>, peer: NodeName, request: MetaRe
         MetaRequest::Audit(AuditRequest::Sign { records }) => {
             trail::sign(shared, records, time).await.map(MetaResponse::Audit)
         }
-        request => {
-            if !is_leader(shared, time).await {
-                return redirect(shared);
-            }
-            let time = time.saturating_sub(ANSWER_RESERVE);
-            match users::check(shared, peer, &request, time).await {
-                Ok(()) => lead(shared, peer, request, time).await,
-                Err(refused) => {
-                    shared.denials.request(peer, &request, &refused);
-                    Err(refused)
-                }
-            }
-        }
+        // This future is large, and the messages of consensus should not pay for moving it.
+        request => Box::pin(check_and_lead(shared, peer, request, time)).await,
     };
     match answer {
         Ok(answer) => answer,
@@ -78,6 +67,23 @@ pub(super) async fn answer(shared: &Arc<Shared>, peer: NodeName, request: MetaRe
             MetaResponse::Failed(e)
         }
     }
+}
+
+async fn check_and_lead(
+    shared: &Arc<Shared>,
+    peer: NodeName,
+    request: MetaRequest,
+    time: Duration,
+) -> Result<MetaResponse> {
+    if !is_leader(shared, time).await {
+        return Err(not_leader());
+    }
+    let time = time.saturating_sub(ANSWER_RESERVE);
+    if let Err(refused) = users::check(shared, peer, &request, time).await {
+        shared.denials.request(peer, &request, &refused);
+        return Err(refused);
+    }
+    lead(shared, peer, request, time).await
 }
 
 /// Whether this server leads. Waits briefly if it is elected but not ready yet.

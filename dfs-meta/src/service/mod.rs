@@ -24,6 +24,7 @@ mod request_error;
 mod requester;
 mod server;
 mod shared;
+mod simulated;
 mod solo;
 mod tasks;
 #[cfg(test)]
@@ -31,6 +32,8 @@ mod tests;
 mod updates;
 mod wire;
 
+#[doc(hidden)]
+pub use byzantine::Colleagues;
 pub use clock::Moment;
 pub use data_directory::check_format;
 pub use error::StartError;
@@ -38,5 +41,7 @@ pub use leader::{Leases, Moves, Quorum, Survey, Weights};
 pub use server::{MetaOptions, MetaServer};
 #[doc(hidden)]
 pub use shared::StorageCaller;
+#[doc(hidden)]
+pub use simulated::SimulatedService;
 #[doc(hidden)]
 pub use solo::SoloService;

@@ -10,7 +10,7 @@ use dfs_common::config::{CipherLibrary, ClusterConfig};
 use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::MetaDamage;
 use dfs_common::{ClusterId, InodeId, MetaId, NodeName, Role};
-use dfs_crypto::{Credentials, MetaKey, NameHasher, RecordSealer};
+use dfs_crypto::{Credentials, MetaKey, NameHasher, RecordSealer, Signer};
 use dfs_metrics::Readings;
 use dfs_net::{BoxFuture, Endpoint, GroupLeader};
 use parking_lot::Mutex;
@@ -417,14 +417,12 @@ impl Base {
         let Some(group) = group.filter(|_| self.mode == Mode::Byzantine) else {
             return Ok((RaftConsensus::start(options, transport, machine).await?, None));
         };
+        let signer = Signer::new(&self.credentials).map_err(|error| ConsensusError::Stopped(error.into()))?;
+        // Ed25519 signs deterministically, and this signature is never shown.
+        let private = signer.sign(b"dfs key of capabilities");
         let engine = ByzantineConsensus::start(options, self.credentials.clone(), transport, machine).await?;
-        let byzantine = Byzantine::new(Arc::clone(&engine), group, &self.credentials, &self.key);
-        Ok((
-            engine,
-            Some(Arc::new(
-                byzantine.map_err(|error| ConsensusError::Stopped(error.into()))?,
-            )),
-        ))
+        let byzantine = Byzantine::new(Arc::clone(&engine) as _, Arc::new(group), &private, *self.key.seed());
+        Ok((engine, Some(Arc::new(byzantine))))
     }
 
     fn note(&self, what: String) {

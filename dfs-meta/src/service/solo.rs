@@ -32,7 +32,7 @@ use super::shared::{Applied, LongReads, Shared, StorageCaller};
 const ME: MetaId = MetaId(1);
 
 /// Without a key, so that every run stores names in the same order.
-struct PlainHash;
+pub(super) struct PlainHash;
 
 impl NameHash for PlainHash {
     fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {

@@ -326,3 +326,36 @@ async fn a_port_that_is_taken_for_a_moment_is_waited_for() {
     let endpoint = Endpoint::bind(&credentials, address).await.unwrap();
     assert_eq!(endpoint.local_address(), address);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_metadata_servers_post_and_a_broken_line_is_replaced() {
+    let ca = authority(1);
+    let (server, echo) = server(&ca).await;
+    let (colleague, client) = (endpoint(&ca, Role::Meta, 2).await, endpoint(&ca, Role::Client, 1).await);
+    let served = async |count| {
+        let start = Instant::now();
+        while echo.started.load(Ordering::SeqCst) < count {
+            assert!(start.elapsed() < 20 * SECOND, "fewer than {count} are served");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    let refused = client
+        .peer(META_1, server.local_address())
+        .post(&"word", SECOND / 4)
+        .await;
+    assert!(matches!(refused, Err(NetError::Timeout { .. })), "{refused:?}");
+
+    let peer = colleague.peer(META_1, server.local_address());
+    for word in ["fail".to_owned(), "hang".to_owned(), "x".repeat(900_000)] {
+        peer.post(&word, SECOND).await.unwrap();
+    }
+    served(3).await;
+    // It does not decode, so the server ends the stream.
+    peer.post(&(), SECOND).await.unwrap();
+    let start = Instant::now();
+    while echo.started.load(Ordering::SeqCst) == 3 {
+        assert!(start.elapsed() < 20 * SECOND, "the line stays broken");
+        let _ = peer.post(&"word", SECOND).await;
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}

@@ -120,7 +120,8 @@ fn needs(request: &StorageRequest) -> Needs<'_> {
         }
         // A sync changes nothing: it only makes acknowledged writes durable.
         StorageRequest::Sync { session, .. } if *session != SessionId::SYSTEM => Needs::Nothing,
-        StorageRequest::NodeStatus => Needs::Nothing,
+        // A node believes nothing in a recheck, and its answer says nothing.
+        StorageRequest::NodeStatus | StorageRequest::Recheck { .. } => Needs::Nothing,
         _ => Needs::Refused,
     }
 }

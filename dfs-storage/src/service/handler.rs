@@ -18,7 +18,7 @@ use super::blocking::{blocking, moved};
 use super::node::{Chain, Node};
 use super::request_error::RequestError;
 use super::syncer::let_disk_catch_up;
-use super::{proof, scrubber, snapshots};
+use super::{proof, recheck, scrubber, snapshots};
 use crate::driver::response;
 use crate::reading::Read;
 use crate::store::{DigestOf, Selection};
@@ -81,7 +81,9 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
         | StorageRequest::SnapshotSpace
         | StorageRequest::Written(_) => peer.role == Role::Admin,
         StorageRequest::Snapshots(_) => peer.role == Role::Meta,
-        StorageRequest::FileRuns { .. } => matches!(peer.role, Role::Client | Role::Admin),
+        StorageRequest::FileRuns { .. } | StorageRequest::Recheck { .. } => {
+            matches!(peer.role, Role::Client | Role::Admin)
+        }
         StorageRequest::FileEnd { .. } => {
             matches!(peer.role, Role::Client | Role::Meta | Role::Admin)
         }
@@ -318,6 +320,7 @@ async fn answer_itself(node: &Arc<Node>, from: StorageId, request: StorageReques
         StorageRequest::Scrub { start: false } => StorageResponse::Scrub(scrubber::progress(node)),
         StorageRequest::Observe(question) => StorageResponse::Observed(dfs_tasks::observe(question)),
         StorageRequest::NodeStatus => status(node),
+        StorageRequest::Recheck { chain, chunk } => recheck::begin(node, chain, chunk).await?,
         StorageRequest::Snapshots(list) => snapshots::learn(node, &list).await?,
         StorageRequest::SnapshotSpace => snapshots::space(node).await?,
         StorageRequest::Written(query) => snapshots::written(node, query).await?,

@@ -32,6 +32,7 @@ mod proof;
 mod quic;
 mod quorum;
 mod rebuild;
+mod recheck;
 mod reconcile;
 mod refusals;
 mod request_error;

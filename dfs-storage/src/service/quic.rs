@@ -153,6 +153,7 @@ impl Service for StorageService {
             | StorageRequest::ListChunks { .. }
             | StorageRequest::FileRuns { .. }
             | StorageRequest::SnapshotSpace
+            | StorageRequest::Recheck { .. }
             | StorageRequest::Written(_)
             | StorageRequest::ChunkState { .. } => LIST_BYTES,
             _ => 0,

@@ -68,6 +68,7 @@ impl Running {
             capabilities: Capabilities::default(),
             refusals: Refusals::default(),
             outdated: Mutex::default(),
+            rechecked: Mutex::default(),
             syncs,
             writes: Meter::default(),
             neighbours: Mutex::default(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::hold::InodeRequest;
-use dfs_common::wire::meta::{MAX_CHANGES_TOGETHER, Premise};
+use dfs_common::wire::meta::Premise;
 use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp, NewData};
 use dfs_common::{ErrorCode, Hold, Result, VolumeId};
 use dfs_lease::Stamp;
@@ -118,7 +118,7 @@ impl Ahead {
     }
 
     fn enqueue(&self, mut inner: MutexGuard<'_, Inner>, entry: Entry) {
-        if inner.queue.len() + 1 >= MAX_CHANGES_TOGETHER {
+        if inner.queue.len() + 1 >= self.batching.most {
             self.urgent.notify_one();
         }
         if inner.held.numbers_left() == LOW_NUMBERS || inner.held.is_full() {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use dfs_common::wire::byzantine::CHANGES_TOGETHER_MAX;
 use dfs_common::wire::meta::{ChangeRequest, HeldChange, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse, Premise};
-use dfs_common::wire::namespace::NamespaceChange;
+use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 use dfs_common::{Error, ErrorCode, Result};
 use dfs_tasks::contained;
 use tokio::time::Instant;
@@ -16,15 +17,45 @@ use crate::meta::held;
 use crate::meta::reason::Reason;
 use crate::meta::session::Session;
 
-/// How long a change that nobody waits for stays in the queue, so that later ones can join its
-/// batch: one round of consensus costs about the same for one change as for many.
-const GATHER: Duration = Duration::from_millis(5);
+/// Bytes of links' targets in one batch. With the largest of all other parts it fits a command.
+const TARGETS_MAX_BYTES: usize = 256 << 10;
+
+/// One round of consensus costs about the same for one change as for many.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::meta) struct Batching {
+    /// How long a change that nobody waits for stays in the queue, so that later ones can join it.
+    gather: Duration,
+    pub(super) most: usize,
+}
+
+impl Batching {
+    pub(in crate::meta) const RAFT: Self = Self {
+        gather: Duration::from_millis(5),
+        most: MAX_CHANGES_TOGETHER,
+    };
+    pub(in crate::meta) const BYZANTINE: Self = Self {
+        gather: Duration::from_millis(30),
+        most: CHANGES_TOGETHER_MAX,
+    };
+
+    /// How many of these changes go into the next batch.
+    fn count<'a>(self, queue: impl Iterator<Item = &'a NamespaceOp>) -> usize {
+        let mut bytes = 0;
+        let fits = |op: &&NamespaceOp| {
+            if let NamespaceOp::Symlink { target, .. } = op {
+                bytes += target.len();
+            }
+            bytes <= TARGETS_MAX_BYTES
+        };
+        queue.take(self.most).take_while(fits).count()
+    }
+}
 
 impl Ahead {
     /// Waits for more changes to join the batch, unless a caller waits for the queued ones or the
     /// batch is full.
     async fn gather(&self) {
-        let end = Instant::now() + GATHER;
+        let end = Instant::now() + self.batching.gather;
         loop {
             let urgent = self.urgent.notified();
             let (is_wanted, length) = {
@@ -34,7 +65,7 @@ impl Ahead {
                     inner.queue.len(),
                 )
             };
-            if length >= MAX_CHANGES_TOGETHER || is_wanted {
+            if length >= self.batching.most || is_wanted {
                 return;
             }
             if tokio::time::timeout_at(end, urgent).await.is_err() {
@@ -109,7 +140,7 @@ impl Ahead {
             ahead.gather().await;
             let entries: Vec<Entry> = {
                 let mut inner = ahead.inner.lock();
-                let count = inner.queue.len().min(MAX_CHANGES_TOGETHER);
+                let count = ahead.batching.count(inner.queue.iter().map(|entry| &entry.op));
                 inner.queue.drain(..count).collect()
             };
             let answers = tokio::select! {
@@ -195,4 +226,26 @@ const fn is_final(code: ErrorCode) -> bool {
             | ErrorCode::AccessDenied
             | ErrorCode::NoSpace
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use dfs_common::{InodeId, ValidName};
+
+    use super::*;
+
+    #[test]
+    fn long_links_make_a_batch_shorter() {
+        let count = |batching: Batching, bytes| {
+            let (parent, name) = (InodeId::ROOT, ValidName::new("link").unwrap());
+            let link = NamespaceOp::Symlink {
+                parent,
+                name,
+                target: vec![b'x'; bytes],
+            };
+            batching.count(std::iter::repeat_n(&link, 300))
+        };
+        assert_eq!([10, 4_096].map(|bytes| count(Batching::BYZANTINE, bytes)), [256, 64]);
+        assert_eq!([10, 4_096].map(|bytes| count(Batching::RAFT, bytes)), [64, 64]);
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::byzantine::CHANGES_TOGETHER_MAX;
 use dfs_common::wire::meta::{HeldChange, MAX_CHANGES_TOGETHER, MetaResponse, Premise};
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::{ErrorCode, InodeId, Reason, Result, SessionId};
@@ -14,8 +15,8 @@ use crate::service::shared::{Shared, unexpected};
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("{0} changes in one request; up to {max} of one session are allowed", max = MAX_CHANGES_TOGETHER)]
-    TooMany(usize),
+    #[error("{0} changes in one request; up to {1} of one session are allowed")]
+    TooMany(usize, usize),
     #[error("session {0} reports a change that no mount makes under a hold")]
     NotHeld(SessionId),
     #[error("the user of session {0} may not change inode {1}")]
@@ -25,7 +26,7 @@ enum Refusal {
 impl Reason for Refusal {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::TooMany(_) | Self::NotHeld(_) => ErrorCode::BadMessage,
+            Self::TooMany(..) | Self::NotHeld(_) => ErrorCode::BadMessage,
             Self::NoRight(..) => ErrorCode::AccessDenied,
         }
     }
@@ -38,6 +39,18 @@ fn affected(changes: &[HeldChange]) -> BTreeSet<InodeId> {
         inodes.extend(premise.versions().iter().map(|version| version.inode));
     }
     inodes
+}
+
+fn check_batch(shared: &Shared, session: SessionId, changes: &[HeldChange]) -> Result<()> {
+    let limit = if shared.byzantine.is_some() {
+        CHANGES_TOGETHER_MAX
+    } else {
+        MAX_CHANGES_TOGETHER
+    };
+    if changes.len() > limit || changes.iter().any(|change| change.request.session != session) {
+        return Err(Refusal::TooMany(changes.len(), limit).into());
+    }
+    Ok(())
 }
 
 /// The group checks each change when it applies it. But by then others have returned their leases,
@@ -53,9 +66,7 @@ pub(crate) fn check_of_user(shared: &Shared, session: SessionId, changes: &[Held
             shared.check_room()?;
         }
     }
-    if changes.len() > MAX_CHANGES_TOGETHER {
-        return Err(Refusal::TooMany(changes.len()).into());
-    }
+    check_batch(shared, session, changes)?;
     let mut leased = affected(changes);
     shared.leases(|table, _| leased.retain(|&inode| table.is_used_by_others(session, inode)))?;
     match leased
@@ -71,9 +82,7 @@ pub(crate) async fn apply(shared: &Arc<Shared>, mut changes: Vec<HeldChange>, ti
     let session = changes
         .first()
         .map_or(SessionId::SYSTEM, |change| change.request.session);
-    if changes.len() > MAX_CHANGES_TOGETHER || changes.iter().any(|change| change.request.session != session) {
-        return Err(Refusal::TooMany(changes.len()).into());
-    }
+    check_batch(shared, session, &changes)?;
     // A premise recalls the leases on what it names, so it must not name just anything.
     for HeldChange { request, premise } in &mut changes {
         if premise.versions().len() > request.op.names().count() + 1 {

@@ -45,7 +45,7 @@ const fn kind(update: &Update) -> usize {
         Update::IssueGatewayToken(_) => 22,
         Update::OpenGatewaySession { .. } => 23,
         Update::SetRate(..) => 24,
-        // It freezes the state for good, so nothing could be sent after it.
+        // It freezes the state for good, so it has a test of its own.
         Update::Convert => 25,
     }
 }
@@ -340,5 +340,24 @@ async fn copies_of_every_update_change_nothing_more() {
         Box::pin(sent.repeat_all()).await;
     };
     tokio::select! { () = Box::pin(work) => {} () = beats => {} }
+    world.stop().await;
+}
+
+#[tokio::test]
+async fn copies_of_a_conversion_all_succeed() {
+    let world = World::start();
+    world.storage().await;
+    let mut sent = Sent {
+        world: &world,
+        all: Vec::new(),
+        kinds: BTreeSet::new(),
+    };
+    sent.done(Update::Convert).await;
+    let before = rows(&world);
+    assert_eq!(
+        world.call(ADMIN, sent.all.remove(0).1).await,
+        MetaResponse::Administered
+    );
+    assert!(rows(&world) == before);
     world.stop().await;
 }

@@ -219,3 +219,31 @@ async fn the_tail_cannot_take_a_good_copy_from_a_returning_member() {
     }
     assert!(cluster.has_block(3));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_finds_its_copy_wrong_condemns_its_store_unless_it_is_the_head() {
+    let condemned_after_loss = async |loser: u32| {
+        let cluster = Cluster::start().await;
+        cluster.signed_write().await;
+        let stores = [1, 2, 3].map(|node| cluster.nodes[&node].upgrade().unwrap().store.clone());
+        stores[loser as usize - 1].drop_chunk(CHAIN, CHUNK).unwrap();
+        for node in 1..=3 {
+            let recheck = StorageRequest::Recheck {
+                chain: CHAIN,
+                chunk: CHUNK,
+            };
+            cluster.send_as("client-1", node, &recheck, Bytes::new()).await.unwrap();
+        }
+        let node = cluster.nodes[&loser].clone();
+        while node.upgrade().is_some_and(|node| !node.rechecked.lock().is_empty()) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        stores.map(|store| store.condemned().is_some())
+    };
+    let found = tokio::join!(
+        condemned_after_loss(1),
+        condemned_after_loss(2),
+        condemned_after_loss(3)
+    );
+    assert_eq!(found, ([false; 3], [false, true, false], [false, false, true]));
+}

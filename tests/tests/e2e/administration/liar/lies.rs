@@ -8,11 +8,11 @@ use dfs_common::{ErrorCode, RoutingTable, RoutingVersion, SessionId, StorageId, 
 /// The kind of message that reads a part of a snapshot.
 const SNAPSHOT_READ: u8 = 18;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lie {
     /// Asks storage nodes to remove a file's data.
     Purge,
-    /// Endorses a command that no administrator has sent.
+    /// Endorses and proposes a command that no administrator has sent.
     Command,
     /// Hears no heartbeats, and wants all nodes and sessions gone.
     Observation,
@@ -22,6 +22,7 @@ pub(super) enum Lie {
     Heartbeat,
     /// Renews leases, and never recalls one.
     Recall,
+    /// Answers with a time far ahead, and proposes it.
     Time,
     /// Gives users wrong capabilities, and one of them shows a right one that only it has tagged.
     Capability,

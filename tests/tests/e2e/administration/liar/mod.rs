@@ -1,19 +1,21 @@
 //! A metadata server that lies to mounts, storage nodes, key servers and its own group.
 
+mod forgery;
 mod lies;
 mod relay;
+mod storage;
 
 use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dfs_common::config::ClusterConfig;
 use dfs_common::wire::Lane;
 use dfs_common::wire::byzantine::Outvoted;
-use dfs_common::wire::meta::{MetaRequest, MetaResponse, Update, UpdateId};
+use dfs_common::wire::meta::{ClusterStatus, MetaRequest, MetaResponse, Update, UpdateId};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::warrant::Deed;
 use dfs_common::{
@@ -23,6 +25,7 @@ use dfs_common::{
 use dfs_crypto::{CertificateAuthority, Credentials, Signer};
 use dfs_net::{CancellationToken, Endpoint, GroupLeader};
 use dfs_tests::DevCluster;
+use dfs_tests::faults::registers::{REGISTERS, Registers};
 use tokio::runtime::Runtime;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -68,6 +71,16 @@ done
 is "$(cat user/v/log)" "$(seq 20 | sed p)"; [ $(($(stat -c %Y $M/m) - $(date +%s))) -le 5 ]
 "#;
 
+const CAPABILITIES: &str = r#"
+mkdir -p user; dfs mount --cluster alice/cluster.toml user
+for n in {1..10}; do echo $n > $M/v/g$n; sync $M/v/g$n; is "$(cat user/v/g$n)" $n; done
+"#;
+
+const DEPOSED: &str = r"
+deposed() { isnt $(leader) meta-1; }
+PATIENCE=5 soon deposed; mkdir $M/late; [ $(($(anew stat -c %Y .) - $(date +%s))) -le 5 ]
+";
+
 const ROTATION: &str = "dfs keys rotate / --wait > /dev/null";
 
 const CATCH_UP: &str = r"
@@ -98,11 +111,12 @@ struct Stage {
     liar: Endpoint,
     config: ClusterConfig,
     runtime: Runtime,
+    second: PathBuf,
     cluster: DevCluster,
 }
 
 impl Stage {
-    fn new(cluster: DevCluster) -> Self {
+    fn new(mut cluster: DevCluster) -> Self {
         script(&cluster, MOVE_ASIDE);
         let read = |path| toml::from_str::<ClusterConfig>(&fs::read_to_string(path).unwrap()).unwrap();
         let own = cluster.data.join("nodes/meta-1");
@@ -112,7 +126,7 @@ impl Stage {
             authority: CertificateAuthority::load(&cluster.data.join("ca")).unwrap(),
             real: (LIAR.into(), hidden),
             lies: Mutex::default(),
-            told: AtomicU64::new(0),
+            told: Mutex::default(),
             capability: Mutex::default(),
             callers: Mutex::default(),
         });
@@ -132,6 +146,7 @@ impl Stage {
             liar,
             config,
             runtime,
+            second: cluster.mount_again(),
             cluster,
         }
     }
@@ -160,11 +175,34 @@ impl Stage {
             .unwrap()
     }
 
+    async fn status(&self) -> Box<ClusterStatus> {
+        match self.ask_as_host(&MetaRequest::Status).await {
+            MetaResponse::Status(status) => status,
+            other => panic!("{other:?}"),
+        }
+    }
+
     async fn routing(&self) -> RoutingTable {
-        let MetaResponse::Status(status) = self.ask_as_host(&MetaRequest::Status).await else {
-            panic!("no status")
-        };
-        status.routing
+        self.status().await.routing
+    }
+
+    /// The others must refuse these, which ends the liar's time as the primary.
+    async fn propose(&self, lie: Lie) {
+        let decided = self
+            .status()
+            .await
+            .meta
+            .values()
+            .filter_map(|it| it.matched_log_index)
+            .max();
+        let (group, request) = (
+            self.group(&self.liar),
+            forgery::proposals(lie, self.liar.credentials(), decided.unwrap()),
+        );
+        for server in group.ids().into_iter().filter(|&server| server != LIAR) {
+            // The real server may have been banned for the first of them.
+            let _ = group.ask_one::<MetaResponse>(server, &request, DEADLINE).await;
+        }
     }
 
     /// Asks the other servers for a chore of this kind, with one number in its list.
@@ -192,7 +230,6 @@ impl Stage {
             matches!(answer, Err(_) | Ok((StorageResponse::Failed(_), _))),
             "{answer:?}"
         );
-        self.relay.told.fetch_add(1, Ordering::Relaxed);
     }
 
     async fn purge(&self) {
@@ -224,6 +261,7 @@ impl Stage {
             };
             self.assert_refused(&self.liar, (&table, chain.head().unwrap()), &request)
                 .await;
+            self.relay.count(Lie::Purge).await;
         }
     }
 
@@ -240,38 +278,63 @@ impl Stage {
             .call::<_, MetaResponse>(Lane::Control, &request, &id, DEADLINE)
             .await;
         assert!(matches!(answer, Ok((MetaResponse::Failed(_), _))), "{answer:?}");
-        self.relay.told.fetch_add(1, Ordering::Relaxed);
+        self.relay.count(Lie::Command).await;
     }
 
     async fn present_alone(&self) {
-        // Other lies may keep the real server from making one.
-        let Some((user, capability)) = *self.relay.capability.lock().await else {
-            return;
-        };
+        let (user, capability) = self.relay.capability.lock().await.expect("a capability of the liar");
         let (user, _) = self.relay.caller(user, CertificateIssue(0)).await;
         let request = StorageRequest::Present(vec![capability; 3]);
         self.assert_refused(&user, (&self.routing().await, StorageId(1)), &request)
             .await;
     }
 
+    /// Two mounts write and read registers for a while.
+    fn check_history(&self) {
+        let mounts = [self.cluster.mount.clone(), self.second.clone()];
+        let mut registers = Registers::start(&mounts, "", 2, 1, std::time::Instant::now());
+        std::thread::sleep(Duration::from_secs(2));
+        let history = registers.finish();
+        assert_eq!(
+            (registers.felt.violations(), registers.felt.examples()),
+            (vec![], vec![])
+        );
+        assert!(history.len() > 2 * REGISTERS as usize, "only the final reads were made");
+        let verdict = dfs_history::check(&history, &0, dfs_history::Budget::default());
+        assert!(verdict.is_linearizable(), "{verdict:?}");
+    }
+
     fn play(&self, lies: &[Lie], place: Place) {
         self.tell(lies, place);
         script(&self.cluster, WORK);
+        self.check_history();
         for lie in lies {
             match lie {
                 Lie::Purge => self.runtime.block_on(self.purge()),
                 Lie::Command => self.runtime.block_on(self.evict()),
                 Lie::Observation => self.runtime.block_on(self.suggest(0, 1)),
-                Lie::Capability => self.runtime.block_on(self.present_alone()),
                 Lie::Keys => script(&self.cluster, ROTATION),
                 Lie::Snapshot => long_script(&self.cluster, CATCH_UP),
-                Lie::Answer | Lie::Heartbeat | Lie::Recall | Lie::Time => {}
+                Lie::Answer | Lie::Heartbeat | Lie::Recall | Lie::Time | Lie::Capability => {}
             }
         }
+        if lies.contains(&Lie::Capability) {
+            // The other lies keep the real server from making one.
+            *self.relay.lies.blocking_lock() = vec![Lie::Capability];
+            script(&self.cluster, CAPABILITIES);
+            self.runtime.block_on(self.present_alone());
+        }
+        // This comes last, since it may get the liar banned.
+        if let Some(&lie) = lies.iter().find(|lie| matches!(lie, Lie::Command | Lie::Time)) {
+            self.tell(&[lie], place);
+            self.runtime.block_on(self.propose(lie));
+            script(&self.cluster, &format!("{PRIMARY}{DEPOSED}"));
+        }
         script(&self.cluster, NOTHING_LOST);
+        let told = self.relay.told.blocking_lock();
         assert!(
-            self.relay.told.load(Ordering::Relaxed) > 0,
-            "{lies:?} as {place:?}: no lie was told"
+            lies.iter().all(|lie| told.contains_key(lie)),
+            "{lies:?} as {place:?}: only {told:?}"
         );
     }
 }
@@ -300,17 +363,19 @@ fn a_server_that_lies_to_everybody_changes_nothing() {
     );
 }
 
+/// `DFS_LIES=Time,Keys` chooses some.
 #[test]
 #[ignore = "long: cargo xtask long byzantine"]
 fn each_lie_alone_changes_nothing() {
-    for lie in Lie::ALL {
+    let chosen = std::env::var("DFS_LIES").ok();
+    for lie in Lie::ALL
+        .into_iter()
+        .filter(|lie| chosen.as_ref().is_none_or(|names| names.contains(&format!("{lie:?}"))))
+    {
         for place in [Place::Primary, Place::Backup] {
             let stage = stage();
             stage.play(&[lie], place);
-            println!(
-                "{lie:?} as {place:?}: {} lies",
-                stage.relay.told.load(Ordering::Relaxed)
-            );
+            println!("as {place:?}: {:?}", stage.relay.told.blocking_lock());
         }
     }
 }

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::{Capability, CertificateIssue, NodeName, Result, UserId, codec};
@@ -19,13 +18,18 @@ pub(super) struct Relay {
     pub(super) authority: CertificateAuthority,
     pub(super) real: (NodeName, SocketAddr),
     pub(super) lies: Mutex<Vec<Lie>>,
-    pub(super) told: AtomicU64,
+    /// How often each was told.
+    pub(super) told: Mutex<BTreeMap<Lie, u64>>,
     /// The last one that the real server has made for a user.
     pub(super) capability: Mutex<Option<(NodeName, Capability)>>,
     pub(super) callers: Mutex<BTreeMap<NodeName, (Endpoint, Peer)>>,
 }
 
 impl Relay {
+    pub(super) async fn count(&self, lie: Lie) {
+        *self.told.lock().await.entry(lie).or_default() += 1;
+    }
+
     /// An endpoint with this name, and its way to the real server.
     pub(super) async fn caller(&self, name: NodeName, issue: CertificateIssue) -> (Endpoint, Peer) {
         let mut callers = self.callers.lock().await;
@@ -54,9 +58,10 @@ impl Relay {
             *self.capability.lock().await = Some((peer.name, *capability));
         }
         let mut answer = truth;
-        for lie in lies {
-            self.told
-                .fetch_add(lie.bend(&request, &mut answer).into(), Ordering::Relaxed);
+        for &lie in lies {
+            if lie.bend(&request, &mut answer) {
+                self.count(lie).await;
+            }
         }
         Ok(answer)
     }
@@ -75,9 +80,14 @@ impl Service for Relay {
 
     async fn call(&self, incoming: Incoming<MetaRequest>) -> Result<Outgoing> {
         let lies = self.lies.lock().await.clone();
-        let answer = match lies.iter().find_map(|lie| lie.invent(&incoming.request)) {
-            Some(invented) => {
-                self.told.fetch_add(1, Ordering::Relaxed);
+        let told = self.told.lock().await.clone();
+        // Several lies may fit one request. Each gets its turn.
+        let inventions = lies
+            .iter()
+            .filter_map(|&lie| Some((lie, lie.invent(&incoming.request)?)));
+        let answer = match inventions.min_by_key(|(lie, _)| told.get(lie)) {
+            Some((lie, invented)) => {
+                self.count(lie).await;
                 invented
             }
             None => self.pass_on(incoming, &lies).await?,

@@ -10,7 +10,13 @@ pub(crate) struct Key(pub(crate) MetaId);
 
 impl Keys for Key {
     fn sign(&self, message: &[u8]) -> Signature {
-        Signature([Hash::of(message).0, [self.0.0 as u8; 32]])
+        // What is signed is short, so it can stand for itself.
+        let mut signature = [[0; 32]; 2];
+        for (at, byte) in message.iter().enumerate() {
+            signature.as_flattened_mut()[at % 63] ^= byte;
+        }
+        signature[1][31] = self.0.0 as u8;
+        Signature(signature)
     }
 
     fn verify(&self, by: MetaId, message: &[u8], signature: &Signature) -> bool {
