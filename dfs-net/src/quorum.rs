@@ -2,11 +2,12 @@
 //!
 //! All copies of a request carry one id as their payload. It tells a server that the others are
 //! asked too. Calls go on for a while after the verdict, because the fourth server must follow
-//! leases and sessions like the others.
+//! leases and sessions like the others. Only reads can do without it: see [`Reserve`].
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
 use dfs_common::{Error, ErrorCode, MetaId, NodeName, Reason, Result, Role};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::boxed::BoxFuture;
 use crate::leader::GroupLeader;
@@ -31,6 +32,21 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Between two searches for a server that does not answer.
 const SEARCH_EVERY: Duration = Duration::from_secs(2);
+
+/// How long a read waits for three servers before the fourth is asked.
+const RESERVE_AFTER: Duration = Duration::from_millis(20);
+
+/// The server that gets a read only if the other three do not settle it.
+#[derive(Debug)]
+pub struct Reserve(AtomicUsize);
+
+impl Reserve {
+    /// Callers should differ in this number, so that all servers share the work.
+    #[must_use]
+    pub const fn new(number: usize) -> Self {
+        Self(AtomicUsize::new(number % MEMBERS))
+    }
+}
 
 /// One call to one server.
 pub type Call = BoxFuture<'static, MetaResponse>;
@@ -72,6 +88,25 @@ impl Calls {
             Poll::Pending
         })
         .await;
+    }
+
+    /// The answer of the three servers that are asked, if the fourth could add nothing to it.
+    async fn of_three(&mut self, until: Instant) -> Option<MetaResponse> {
+        let all = async {
+            while !self.is_idle() && self.heard().len() == self.answers.iter().flatten().count() {
+                self.next().await;
+            }
+        };
+        timeout_at(until, all).await.ok()?;
+        let verdict = tally(&self.heard()).filter(|verdict| verdict.patience_ms == 0)?;
+        Some(verdict.response)
+    }
+
+    /// A server that has not helped to reach this answer.
+    fn odd_one(&self, response: &MetaResponse) -> Option<usize> {
+        self.answers
+            .iter()
+            .position(|answer| answer.as_ref().is_none_or(|answer| !agree(answer, response)))
     }
 
     fn is_idle(&self) -> bool {
@@ -125,18 +160,33 @@ impl Calls {
 }
 
 /// `call` asks the server at this position of the group, which has this much time.
-pub async fn ask_all(deadline: Instant, call: &(dyn Fn(usize, Duration) -> Call + Sync)) -> Result<Agreed> {
+pub async fn ask_all(
+    deadline: Instant,
+    reserve: Option<&Reserve>,
+    call: &(dyn Fn(usize, Duration) -> Call + Sync),
+) -> Result<Agreed> {
     let start = |at| {
         Some(call(
             at,
             ATTEMPT.min(deadline.saturating_duration_since(Instant::now())),
         ))
     };
+    let left_out = reserve.map(|reserve| reserve.0.load(Ordering::Relaxed));
     let mut calls = Calls {
-        running: std::array::from_fn(start),
+        running: std::array::from_fn(|at| if Some(at) == left_out { None } else { start(at) }),
         ..Calls::default()
     };
-    let (mut round, mut repeat_at, mut verdict_at) = (0, None, None);
+    if let Some(at) = left_out {
+        if let Some(response) = calls.of_three(deadline.min(Instant::now() + RESERVE_AFTER)).await {
+            return Ok(Agreed {
+                response,
+                repeated: false,
+            });
+        }
+        calls.running[at] = start(at);
+    }
+    // The fourth server may be silent, and the others' answers must be looked at even so.
+    let (mut round, mut repeat_at, mut verdict_at) = (0, left_out.map(|_| Instant::now() + PAUSE_MIN), None);
     loop {
         let wake = [repeat_at, verdict_at]
             .into_iter()
@@ -151,6 +201,9 @@ pub async fn ask_all(deadline: Instant, call: &(dyn Fn(usize, Duration) -> Call 
         if let Some(verdict) = tally(&calls.heard()) {
             let at = *verdict_at.get_or_insert(now + Duration::from_millis(verdict.patience_ms));
             if verdict.patience_ms == 0 || calls.is_idle() || now >= at.min(deadline) {
+                if let Some((reserve, odd)) = reserve.zip(calls.odd_one(&verdict.response)) {
+                    reserve.0.store(odd, Ordering::Relaxed);
+                }
                 calls.finish();
                 return Ok(Agreed {
                     response: verdict.response,
@@ -228,7 +281,7 @@ impl GroupLeader {
     /// Like [`GroupLeader::ask`], for a group in Byzantine mode.
     pub async fn ask_quorum(self: &Arc<Self>, request: &MetaRequest, deadline: Instant) -> Result<MetaResponse> {
         let (request, id) = (Arc::new(request.clone()), UpdateId::fresh());
-        match ask_all(deadline, &|at, time| {
+        match ask_all(deadline, None, &|at, time| {
             self.call_copy(at, (Arc::clone(&request), id), time)
         })
         .await?
@@ -237,5 +290,54 @@ impl GroupLeader {
             MetaResponse::Failed(error) => Err(error),
             response => Ok(response),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Server 2 gives this answer, or none. Returns who was asked, and how long that took in ms.
+    async fn read(reserve: &Reserve, odd: Option<MetaResponse>) -> (Vec<usize>, u128) {
+        let (asked, start) = (Mutex::new(Vec::new()), Instant::now());
+        let call = |at, _| -> Call {
+            asked.lock().push(at);
+            match (at, odd.clone()) {
+                (2, None) => Box::pin(std::future::pending()),
+                (2, Some(odd)) => Box::pin(async { odd }),
+                _ => Box::pin(async { MetaResponse::Allowed(1) }),
+            }
+        };
+        let agreed = ask_all(start + ATTEMPT, Some(reserve), &call).await.unwrap();
+        assert_eq!(agreed.response, MetaResponse::Allowed(1));
+        (asked.into_inner(), start.elapsed().as_millis())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_needs_the_fourth_server_only_until_the_bad_one_is_left_out() {
+        assert_eq!(
+            read(&Reserve::new(0), Some(MetaResponse::Allowed(1))).await,
+            (vec![1, 2, 3], 0)
+        );
+        let away = MetaResponse::Failed(ErrorCode::Unreachable.into());
+        for (odd, ms) in [(Some(MetaResponse::Allowed(2)), 0), (Some(away), 0), (None, 20)] {
+            let reserve = Reserve::new(0);
+            assert_eq!(read(&reserve, odd.clone()).await, (vec![1, 2, 3, 0], ms));
+            assert_eq!(read(&reserve, odd).await, (vec![0, 1, 3], 0));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn servers_that_differ_are_asked_again_while_the_fourth_is_silent() {
+        let (count, start) = (AtomicUsize::new(0), Instant::now());
+        let call = |at, _| -> Call {
+            let lags = count.fetch_add(1, Ordering::Relaxed) == 0;
+            match at {
+                0 => Box::pin(std::future::pending()),
+                _ => Box::pin(async move { MetaResponse::Allowed(lags.into()) }),
+            }
+        };
+        let agreed = ask_all(start + ATTEMPT, Some(&Reserve::new(0)), &call).await.unwrap();
+        assert!(agreed.response == MetaResponse::Allowed(0) && start.elapsed() < RESERVE_AFTER);
     }
 }

@@ -554,7 +554,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "Twice in a row, it answered a read with old or missing blocks, while two other members of the chain agreed.",
             "The reader got the right bytes. The node's copies cannot be relied on.",
-            "If the node finds its copy wrong, it rebuilds its store within a minute. Otherwise copy its chains to other nodes with `dfs node drain`. Examine the machine. The finding ends an hour after the last report.",
+            "The node repairs that chunk if its store is at fault, and `dfs scrub errors` lists it. Otherwise copy its chains to other nodes with `dfs node drain`. Examine the machine. The finding ends an hour after the last report.",
         ],
     ),
 ];

@@ -113,7 +113,7 @@ impl Findings {
                 HealthCode::NodeOutvoted,
                 &name,
                 format!("{name} gave {reader} other blocks of chunk {chunk} than the rest of its chain has"),
-                format!("unless it rebuilds its store within a minute, copy its chains to other nodes: dfs node drain {name}"),
+                format!("see what it has repaired: dfs scrub errors; if not this chunk: dfs node drain {name}"),
             );
         }
     }

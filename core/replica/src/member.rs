@@ -81,6 +81,11 @@ impl Member {
     }
 
     #[must_use]
+    pub fn is_pending(&self, chunk: ChunkId) -> bool {
+        self.core.is_pending(chunk)
+    }
+
+    #[must_use]
     pub fn is_idle(&self) -> bool {
         self.core.is_idle()
     }

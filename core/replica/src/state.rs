@@ -276,6 +276,12 @@ impl ReplicaCore {
         self.config.as_ref().map_or(Epoch(0), |config| config.epoch)
     }
 
+    /// Whether a mutation of this chunk has not reached all members yet.
+    #[must_use]
+    pub fn is_pending(&self, chunk: ChunkId) -> bool {
+        self.queues.contains_key(&chunk)
+    }
+
     /// Whether no mutation and no sync is pending.
     #[must_use]
     pub fn is_idle(&self) -> bool {

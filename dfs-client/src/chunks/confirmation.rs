@@ -172,7 +172,9 @@ impl Chunks {
             // The caller has chosen the first member, perhaps because another's ciphertext was
             // damaged.
             agreeing.sort_by_key(|(_, found)| found.node == first.node);
-            let version = agreeing.iter().map(|(_, found)| found.version).min();
+            // Either of the two may lie about its version.
+            let versions = || agreeing.iter().map(|(_, found)| found.version);
+            let (version, newest) = (versions().min(), versions().max());
             match (agreeing.pop().zip(version), odd.into_iter().next()) {
                 (Some(((_, found), version)), None) => return Ok(Found { version, ..found }),
                 (Some(((_, found), version)), Some((_, odd))) => {
@@ -182,7 +184,7 @@ impl Chunks {
                     let only_lags = if is_ahead {
                         read.level == Level::One
                     } else {
-                        odd.version < version && !is_complete(chain, odd.node, read.level)
+                        Some(odd.version) < newest && !is_complete(chain, odd.node, read.level)
                     };
                     let is_steady = steady > 0 && !is_ahead;
                     if is_steady && !only_lags {
@@ -209,12 +211,6 @@ impl Chunks {
 
     /// Names the node to the group, and asks it to compare its copy with the others.
     fn outvote(&self, distrust: &Mutex<Distrust>, chain: ChainId, what: Outvoted) {
-        let before = distrust.lock().get(&what.node).copied();
-        if before.is_some_and(|at| at.elapsed() < DISTRUSTED_FOR) {
-            return;
-        }
-        distrust.lock().insert(what.node, Instant::now());
-        tracing::error!(node = %what.node, chunk = %what.chunk, "a storage node has returned other blocks than the rest of its chain has");
         if let Some(address) = self.routing.current().address(what.node) {
             let (network, request) = (
                 self.network.clone(),
@@ -229,6 +225,12 @@ impl Chunks {
                     .await
             });
         }
+        let before = distrust.lock().get(&what.node).copied();
+        if before.is_some_and(|at| at.elapsed() < DISTRUSTED_FOR) {
+            return;
+        }
+        distrust.lock().insert(what.node, Instant::now());
+        tracing::error!(node = %what.node, chunk = %what.chunk, "a storage node has returned other blocks than the rest of its chain has");
         let session = Arc::clone(&self.session);
         tokio::spawn(async move { session.report_outvoted(what, Instant::now() + 5 * ATTEMPT).await });
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use dfs_common::wire::lease::{LeasedAnswer, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
+use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest, RecallQuestion, Recalls, WriteGrant, WriteLeaseRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
 use dfs_common::{ErrorCode, Result};
 use dfs_lease::{LeaseQuorum, Poll, Renewal, WriteAttempt};
 use dfs_net::GroupLeader;
-use dfs_net::quorum::{Agreed, Call, ask_all};
+use dfs_net::quorum::{Agreed, Call, Reserve, ask_all};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -29,6 +29,7 @@ pub(super) struct Quorum {
     network: ClientNetwork,
     leases: Mutex<LeaseQuorum>,
     news: Notify,
+    reserve: Reserve,
     lacks_opens: AtomicBool,
     whole_list_ms: AtomicU64,
 }
@@ -64,6 +65,7 @@ impl Quorum {
             network,
             leases: Mutex::default(),
             news: Notify::new(),
+            reserve: Reserve::new(UpdateId::fresh().0[0].into()),
             lacks_opens: AtomicBool::new(false),
             whole_list_ms: AtomicU64::new(0),
         }
@@ -129,7 +131,11 @@ impl Quorum {
                 answer
             })
         };
-        let mut agreed = ask_all(deadline, &call).await?;
+        let is_read = matches!(
+            *request,
+            MetaRequest::Read { .. } | MetaRequest::Leased(LeasedRequest::Read { .. })
+        );
+        let mut agreed = ask_all(deadline, is_read.then_some(&self.reserve), &call).await?;
         if let Some(table) = agreed.response.routing() {
             self.group.hear(&table.meta);
             self.network.hear_names(table);
@@ -173,7 +179,7 @@ impl Quorum {
         };
         let agreed = tokio::select! {
             biased;
-            agreed = ask_all(deadline, &call) => agreed?,
+            agreed = ask_all(deadline, None, &call) => agreed?,
             () = contested => return Ok(refused),
         };
         let MetaResponse::WriteLease(Some(grant)) = &agreed.response else {

@@ -12,7 +12,7 @@ use dfs_common::wire::namespace::{Caller as User, NamespaceAnswer, NamespaceOp, 
 use dfs_common::{
     ErrorCode, Incarnation, InodeId, NodeName, RoutingTable, SequenceNumber, SessionId, StorageId, StoreId, ValidName,
 };
-use dfs_net::quorum::{Call, ask_all};
+use dfs_net::quorum::{Call, Reserve, ask_all};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -26,6 +26,7 @@ pub(crate) struct Caller {
     pub(crate) at: usize,
     pub(crate) name: NodeName,
     pub(crate) dice: Dice,
+    pub(crate) reserve: Reserve,
     pub(crate) started: Instant,
     pub(crate) world: mpsc::UnboundedSender<Event>,
     pub(crate) judge: Arc<Mutex<Judge>>,
@@ -59,7 +60,8 @@ impl Caller {
                 }
             })
         };
-        let agreed = ask_all(Instant::now() + Duration::from_millis(time_ms), &call).await;
+        let reserve = matches!(request, MetaRequest::Read { .. }).then_some(&self.reserve);
+        let agreed = ask_all(Instant::now() + Duration::from_millis(time_ms), reserve, &call).await;
         agreed.ok().map(|agreed| agreed.response)
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use dfs_bft::{Effect, Message, Now, Record};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, UpdateId};
 use dfs_common::{MetaId, NodeName, Role, SessionId, Timestamp, codec};
+use dfs_net::quorum::Reserve;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -127,6 +128,7 @@ impl World {
                 at,
                 name: NodeName::new(role, at as u64 / 2 + 1),
                 dice: Dice(this.below(u64::MAX)),
+                reserve: Reserve::new(this.below(4) as usize),
                 started: this.started,
                 world: this.inbox.clone(),
                 judge: Arc::clone(&this.judge),

@@ -94,6 +94,10 @@ impl<C> Chain<C> {
         self.inner.lock().member.is_waited_for(chunk)
     }
 
+    pub fn is_pending(&self, chunk: ChunkId) -> bool {
+        self.inner.lock().member.is_pending(chunk)
+    }
+
     pub fn is_idle(&self) -> bool {
         self.inner.lock().member.is_idle()
     }

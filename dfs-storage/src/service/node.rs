@@ -66,8 +66,7 @@ pub(crate) struct Node {
     pub(crate) refusals: Refusals,
     /// The chunks that the resync of a chain in one epoch may replace.
     pub(crate) outdated: Mutex<BTreeMap<(ChainId, Epoch), BTreeSet<ChunkId>>>,
-    /// The chunks that are being compared with the other members' copies.
-    pub(crate) rechecked: Mutex<BTreeSet<ChunkId>>,
+    pub(crate) rechecks: super::recheck::Rechecks,
     /// Measures how quick the disk is.
     pub(crate) syncs: Arc<Meter>,
     pub(crate) writes: Meter,

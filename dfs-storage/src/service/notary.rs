@@ -1,6 +1,6 @@
 //! Checks that a client or the metadata group has asked for a mutation.
 //!
-//! Every member applies the same rule, so an honest head forwards nothing that the others refuse.
+//! No member is stricter than the head, so an honest head forwards nothing that the others refuse.
 //! That is why a certificate counts even if it has expired or is revoked: the head may have taken
 //! the mutation before.
 

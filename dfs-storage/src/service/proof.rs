@@ -3,12 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::units::MAX_CHUNK_BLOCKS;
 use dfs_common::wire::Lane;
-use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::wire::storage::{MutateRequest, Mutation, StorageRequest, StorageResponse};
 use dfs_common::wire::warrant::{Deed, Warrant};
-use dfs_common::{ChainId, ChainInfo, ChunkId, Epoch, ErrorCode, NodeName, Reason, Result, Role, StorageId};
+use dfs_common::{
+    BlockIndex, ChainId, ChainInfo, ChunkId, ChunkVersion, Epoch, ErrorCode, NodeName, Reason, Result, Role, StorageId,
+};
 
 use super::node::Node;
+use crate::store::ChunkStore;
 
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
 
@@ -75,6 +79,7 @@ pub(super) async fn check(node: &Node, from: StorageId, request: &StorageRequest
         StorageRequest::Mutate(request) => notary.check(&node.store, request, payload),
         // The member does not apply a version that it has, and the chunk may have changed since.
         StorageRequest::Forward(forward) if forward.version <= node.store.version(forward.request.chunk) => Ok(()),
+        StorageRequest::Forward(forward) if fills_holes(&node.store, &forward.request) => Ok(()),
         StorageRequest::Forward(forward) => notary.check(&node.store, &forward.request, payload),
         StorageRequest::InstallChunk {
             chain, epoch, chunk, ..
@@ -87,6 +92,16 @@ pub(super) async fn check(node: &Node, from: StorageId, request: &StorageRequest
         }
         _ => Ok(()),
     }
+}
+
+/// Such a write destroys nothing, so only the head checks its signature. A predecessor that sends
+/// it ahead of a real write gains no more than by keeping that write to itself.
+fn fills_holes(store: &ChunkStore, request: &MutateRequest) -> bool {
+    let Mutation::Write { first, blocks, .. } = request.mutation else {
+        return false;
+    };
+    let is_hole = |block| store.block_version(request.chunk, BlockIndex(block)) == ChunkVersion::NONE;
+    request.cut <= store.cut(request.chunk) && (first.0..MAX_CHUNK_BLOCKS).take(blocks as usize).all(is_hole)
 }
 
 /// A syncing member gives up a sound copy only if a second member has another version. A member

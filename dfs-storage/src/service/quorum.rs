@@ -78,7 +78,7 @@ impl Quorum {
                 answer
             })
         };
-        let response = ask_all(Instant::now() + time, &call).await?.response;
+        let response = ask_all(Instant::now() + time, None, &call).await?.response;
         if let Some(table) = response.routing() {
             self.group.hear(&table.meta);
         }

@@ -1,128 +1,188 @@
-//! Compares a chunk with the other members' copies, because a reader has outvoted this node.
+//! Repairs a chunk on which a reader has outvoted this node.
 //!
-//! A store that has wrong blocks under sound checksums can be trusted with nothing. So it is
-//! condemned, and the peers fill a new one (`rebuild`). The reader is not believed: the node does
-//! that only if it sees the same difference for longer than a write can be under way.
+//! The reader is not believed. The node asks both other members, and takes their copy if they agree
+//! and nothing is being written. One of the two is honest, so a liar gains nothing by that.
 //!
-//! A head never yields. The second member decides what the tail has, so one liar can shape both.
+//! A head never yields: the second member decides what the tail has, so one liar can shape both.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use dfs_common::units::MAX_CHUNK_BLOCKS;
 use dfs_common::wire::Lane;
-use dfs_common::wire::storage::{ChunkState, StorageRequest, StorageResponse};
-use dfs_common::{ChainId, ChunkId, ChunkVersion, Epoch, ErrorCode, Result, StorageId};
+use dfs_common::wire::read_digest::digest_of_blocks;
+use dfs_common::wire::storage::{ChunkState, DamageOutcome, FoundBy, StorageRequest, StorageResponse};
+use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Epoch, ErrorCode, Reason, Result, StorageId};
+use parking_lot::Mutex;
 
+use super::blocking::blocking;
 use super::node::Node;
+use crate::store::adopt::Patch;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A chain that forwards nothing for this long is reconfigured.
-const LOOKS: u32 = 10;
+/// A difference that lasts this long is no write on its way.
+const STEADY: Duration = Duration::from_secs(2);
+const ASK_DEADLINE: Duration = Duration::from_secs(3);
 const CHUNKS_MAX: usize = 64;
+const PATCH_BLOCKS: u32 = 64;
 
-/// The write that a block is from. `None`: it is a hole.
-type Origin = Option<ChunkVersion>;
-
-/// The blocks on which both other members agree against this node.
-#[derive(Debug, Default)]
-struct Difference {
-    epoch: Epoch,
-    /// This node's origin, and theirs.
-    blocks: BTreeMap<u32, (Origin, Origin)>,
+#[derive(Debug, thiserror::Error)]
+enum Unrepaired {
+    #[error("it is being written, or the other members do not agree on it")]
+    Unsteady,
+    #[error("it is being written, or snapshots need blocks of it that this node lacks")]
+    Refused,
 }
 
-fn origins(state: &ChunkState) -> BTreeMap<u32, ChunkVersion> {
-    let blocks = state
-        .runs
-        .iter()
-        .flat_map(|run| (run.first.0..).zip(std::iter::repeat_n(run.version, run.blocks as usize)));
-    blocks.take(dfs_common::units::MAX_CHUNK_BLOCKS as usize).collect()
-}
-
-async fn origins_at(
-    node: &Node,
-    member: StorageId,
-    chain: ChainId,
-    chunk: ChunkId,
-) -> Result<BTreeMap<u32, ChunkVersion>> {
-    let (table, request) = (node.routing(), StorageRequest::ChunkState { chain, chunk });
-    match node
-        .network
-        .storage(&table, member, Lane::Control, &request, &[], LOOK_EVERY)
-        .await?
-        .0
-    {
-        StorageResponse::ChunkState(Some(state)) => Ok(origins(&state)),
-        StorageResponse::Failed(error) => Err(error),
-        _ => Err(ErrorCode::Corrupt.into()),
+impl Reason for Unrepaired {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::ConditionFailed
     }
 }
 
-async fn look(node: &Node, chain: ChainId, chunk: ChunkId) -> Result<Difference> {
+#[derive(Debug, Default)]
+pub(crate) struct Rechecks {
+    pub(super) chunks: Mutex<BTreeSet<ChunkId>>,
+    /// A repair has up to a whole chunk in memory.
+    turn: tokio::sync::Mutex<()>,
+}
+
+/// Both other members agree against this node.
+#[derive(Debug, PartialEq, Eq)]
+struct Difference {
+    epoch: Epoch,
+    /// The head first.
+    others: [StorageId; 2],
+    own: ChunkVersion,
+    theirs: ChunkState,
+    /// The first block of each patch that is needed.
+    firsts: BTreeSet<u32>,
+}
+
+/// The write that each block is from.
+fn origins(state: &ChunkState) -> BTreeMap<u32, ChunkVersion> {
+    let blocks = state.runs.iter().flat_map(|run| {
+        (run.first.0..MAX_CHUNK_BLOCKS)
+            .take(run.blocks as usize)
+            .map(|block| (block, run.version))
+    });
+    blocks.take(MAX_CHUNK_BLOCKS as usize).collect()
+}
+
+async fn ask(node: &Node, member: StorageId, request: &StorageRequest) -> Result<(StorageResponse, Bytes)> {
+    match node
+        .network
+        .storage(&node.routing(), member, Lane::Bulk, request, &[], ASK_DEADLINE)
+        .await?
+    {
+        (StorageResponse::Failed(error), _) => Err(error),
+        answer => Ok(answer),
+    }
+}
+
+async fn look(node: &Node, chain: ChainId, chunk: ChunkId) -> Result<Option<Difference>> {
     let table = node.routing();
     let info = table.chain(chain).ok_or(ErrorCode::NotFound)?;
-    let others: Vec<StorageId> = info.serving().filter(|&member| member != node.id).collect();
-    let yields = info.serving().skip(1).any(|member| member == node.id)
-        && node.store.chain_of(chunk).is_none_or(|of| of == chain);
-    let (&[head, other, ..], true) = (&others[..], yields) else {
-        return Ok(Difference::default());
+    let others = match info.serving().collect::<Vec<_>>()[..] {
+        [head, me, other] | [head, other, me] if me == node.id => [head, other],
+        _ => return Ok(None),
     };
+    let request = StorageRequest::ChunkState { chain, chunk };
     let (head, other) = (
-        origins_at(node, head, chain, chunk).await?,
-        origins_at(node, other, chain, chunk).await?,
+        ask(node, others[0], &request).await?.0,
+        ask(node, others[1], &request).await?.0,
     );
-    // Known damage is the mender's work.
-    let Some(own) = node.store.state(chunk).as_ref().map(origins) else {
-        return Ok(Difference::default());
+    // A member with a write that it could not apply or pass on differs without being wrong.
+    let is_quiet = node
+        .driver
+        .chain_at(chain, info.epoch)
+        .is_some_and(|at| !at.is_pending(chunk));
+    let (StorageResponse::ChunkState(Some(head)), StorageResponse::ChunkState(Some(other)), Some(own)) =
+        (head, other, node.store.state(chunk).filter(|_| is_quiet))
+    else {
+        return Ok(None);
     };
-    let differs = |block: &u32| {
-        let [own, head, other] = [&own, &head, &other].map(|all| all.get(block).copied());
-        (head == other && own != head).then_some((*block, (own, head)))
-    };
-    Ok(Difference {
+    let (theirs, ours) = (origins(&head), origins(&own));
+    let agree = (head.chunk, head.version, head.memory.cut, &head.memory.pins)
+        == (chunk, other.version, other.memory.cut, &other.memory.pins)
+        && theirs == origins(&other);
+    let wrong = theirs
+        .keys()
+        .chain(ours.keys())
+        .filter(|block| theirs.get(block) != ours.get(block));
+    let firsts: BTreeSet<u32> = wrong.map(|block| block - block % PATCH_BLOCKS).collect();
+    Ok((agree && !firsts.is_empty()).then_some(Difference {
         epoch: info.epoch,
-        blocks: own.keys().chain(head.keys()).filter_map(differs).collect(),
-    })
+        others,
+        own: own.version,
+        theirs: *head,
+        firsts,
+    }))
 }
 
 /// Returns after the first look, so that a reader pays for a needless one.
 pub(super) async fn begin(node: &Arc<Node>, chain: ChainId, chunk: ChunkId) -> Result<StorageResponse> {
-    let first = look(node, chain, chunk).await?;
-    let mut rechecked = node.rechecked.lock();
-    if !first.blocks.is_empty() && rechecked.len() < CHUNKS_MAX && rechecked.insert(chunk) {
+    let found = look(node, chain, chunk).await?;
+    let mut chunks = node.rechecks.chunks.lock();
+    if let Some(found) = found.filter(|_| chunks.len() < CHUNKS_MAX && chunks.insert(chunk)) {
         let node = Arc::clone(node);
         tokio::spawn(async move {
-            let watched = node
-                .stopping
-                .run_until_cancelled(watch(&node, (chain, chunk), first))
-                .await;
-            if let Some(Err(error)) = watched {
-                tracing::warn!(%chunk, %error, "not compared with the other members");
+            if let Some(Err(error)) = node.stopping.run_until_cancelled(repair(&node, chain, found)).await {
+                tracing::warn!(%chunk, %error, "outvoted by a reader, and not repaired");
             }
-            node.rechecked.lock().remove(&chunk);
+            node.rechecks.chunks.lock().remove(&chunk);
         });
     }
     Ok(StorageResponse::Rechecking)
 }
 
-async fn watch(node: &Arc<Node>, (chain, chunk): (ChainId, ChunkId), mut steady: Difference) -> Result<()> {
-    for _ in 0..LOOKS {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let now = look(node, chain, chunk).await?;
-        steady
-            .blocks
-            .retain(|block, before| now.blocks.get(block) == Some(before));
-        if steady.blocks.is_empty() || now.epoch != steady.epoch || !node.has_lease() {
-            return Ok(());
+async fn fetch(node: &Node, chain: ChainId, found: &Difference, first: u32) -> Result<Patch> {
+    let request = StorageRequest::CopyBlocks {
+        chain,
+        chunk: found.theirs.chunk,
+        first: BlockIndex(first),
+        blocks: PATCH_BLOCKS,
+        written_by: None,
+    };
+    match (
+        ask(node, found.others[0], &request).await?,
+        ask(node, found.others[1], &request).await?,
+    ) {
+        ((StorageResponse::Read { runs, .. }, payload), (StorageResponse::Read { runs: other, .. }, bytes))
+            if digest_of_blocks(&runs, &payload) == digest_of_blocks(&other, &bytes) =>
+        {
+            Ok(Patch {
+                blocks: first..first + PATCH_BLOCKS,
+                runs,
+                payload,
+            })
         }
+        _ => Err(Unrepaired::Unsteady.into()),
     }
-    let reason = format!(
-        "{} of its blocks are not those of the rest of its chain",
-        steady.blocks.len()
-    );
-    let store = node.store.clone();
-    let _ = tokio::task::spawn_blocking(move || store.condemn(&format!("checking chunk {chunk}"), reason)).await;
-    node.beat_now.notify_one();
+}
+
+async fn repair(node: &Node, chain: ChainId, found: Difference) -> Result<()> {
+    tokio::time::sleep(STEADY).await;
+    let (_turn, chunk, mut patches) = (node.rechecks.turn.lock().await, found.theirs.chunk, Vec::new());
+    for &first in &found.firsts {
+        patches.push(fetch(node, chain, &found, first).await?);
+    }
+    if look(node, chain, chunk).await?.as_ref() != Some(&found) || !node.has_lease() {
+        return Err(Unrepaired::Unsteady.into());
+    }
+    let adopt = || {
+        let is_adopted = node.store.adopt(chain, found.own, &found.theirs, &patches)?;
+        node.store.sync().map(|()| is_adopted)
+    };
+    if !blocking(usize::MAX, adopt)? {
+        return Err(Unrepaired::Refused.into());
+    }
+    let what = "it had other blocks than the rest of its chain";
+    if node.damage.note(Some(chain), chunk, FoundBy::Read, what.to_owned()) {
+        node.damage
+            .ended(chunk, DamageOutcome::Mended { from: found.others[0] });
+    }
+    tracing::error!(%chunk, "repaired: {what}");
     Ok(())
 }

@@ -68,7 +68,7 @@ impl Running {
             capabilities: Capabilities::default(),
             refusals: Refusals::default(),
             outdated: Mutex::default(),
-            rechecked: Mutex::default(),
+            rechecks: super::recheck::Rechecks::default(),
             syncs,
             writes: Meter::default(),
             neighbours: Mutex::default(),

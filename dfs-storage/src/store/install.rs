@@ -13,6 +13,7 @@ use dfs_common::{
     Timestamp,
 };
 
+use super::ChunkStore;
 use super::error::StoreError;
 use super::format::{Kind, checksums, is_run, payload_bytes};
 use super::index::{Entry, Extent, IndexChange};
@@ -35,6 +36,37 @@ fn not_begun(chunk: ChunkId) -> StoreError {
     StoreError::Invalid {
         chunk,
         reason: "no copy of it was begun here: the sender must begin again".into(),
+    }
+}
+
+impl ChunkStore {
+    /// Starts a staged copy of a chunk and drops an unfinished one. The chunk itself stays as it
+    /// is.
+    pub fn install_begin(&self, chain: ChainId, chunk: ChunkId) -> Result<(), StoreError> {
+        self.check_chain(chain, chunk)?;
+        self.log.install_begin(chain, chunk)
+    }
+
+    /// Adds runs to the staged copy; payload as in [`ChunkRead`].
+    pub fn install_part(
+        &self,
+        chunk: ChunkId,
+        pin: Option<SnapshotId>,
+        runs: &[BlockRun],
+        payload: &Bytes,
+    ) -> Result<(), StoreError> {
+        self.log.install_part(chunk, pin, runs, payload)
+    }
+
+    /// Replaces the chunk by its staged copy, all or nothing.
+    pub fn install_finish(
+        &self,
+        chain: ChainId,
+        chunk: ChunkId,
+        version: ChunkVersion,
+        memory: &ChunkMemory,
+    ) -> Result<(), StoreError> {
+        self.log.install_finish(chain, chunk, version, memory)
     }
 }
 

@@ -10,6 +10,7 @@
 //! `log` orders the writes, `recovery` rebuilds the index, and `maintain` does checkpoints and
 //! compaction.
 
+pub mod adopt;
 mod checkpoint;
 mod error;
 mod fault;
@@ -568,35 +569,6 @@ impl ChunkStore {
     /// Chain of a chunk in the store.
     pub fn chain_of(&self, chunk: ChunkId) -> Option<ChainId> {
         self.log.index.read().chain_of(chunk)
-    }
-
-    /// Starts a staged copy of a chunk and drops an unfinished one. The chunk itself stays as it
-    /// is.
-    pub fn install_begin(&self, chain: ChainId, chunk: ChunkId) -> Result<(), StoreError> {
-        self.check_chain(chain, chunk)?;
-        self.log.install_begin(chain, chunk)
-    }
-
-    /// Adds runs to the staged copy; payload as in [`ChunkRead`].
-    pub fn install_part(
-        &self,
-        chunk: ChunkId,
-        pin: Option<SnapshotId>,
-        runs: &[BlockRun],
-        payload: &Bytes,
-    ) -> Result<(), StoreError> {
-        self.log.install_part(chunk, pin, runs, payload)
-    }
-
-    /// Replaces the chunk by its staged copy, all or nothing.
-    pub fn install_finish(
-        &self,
-        chain: ChainId,
-        chunk: ChunkId,
-        version: ChunkVersion,
-        memory: &ChunkMemory,
-    ) -> Result<(), StoreError> {
-        self.log.install_finish(chain, chunk, version, memory)
     }
 
     /// Forgets a chunk entirely; no tombstone remains.

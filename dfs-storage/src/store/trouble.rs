@@ -93,10 +93,3 @@ impl Log {
         }
     }
 }
-
-impl super::ChunkStore {
-    /// For a store that is found wrong although its disk has reported nothing.
-    pub fn condemn(&self, doing: &str, found: String) {
-        let _ = self.log.poison(doing, io::Error::other(found));
-    }
-}

@@ -220,30 +220,59 @@ async fn the_tail_cannot_take_a_good_copy_from_a_returning_member() {
     assert!(cluster.has_block(3));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_finds_its_copy_wrong_condemns_its_store_unless_it_is_the_head() {
-    let condemned_after_loss = async |loser: u32| {
-        let cluster = Cluster::start().await;
-        cluster.signed_write().await;
-        let stores = [1, 2, 3].map(|node| cluster.nodes[&node].upgrade().unwrap().store.clone());
-        stores[loser as usize - 1].drop_chunk(CHAIN, CHUNK).unwrap();
-        for node in 1..=3 {
+impl Cluster {
+    async fn recheck_all(&self) {
+        for (&number, node) in &self.nodes {
             let recheck = StorageRequest::Recheck {
                 chain: CHAIN,
                 chunk: CHUNK,
             };
-            cluster.send_as("client-1", node, &recheck, Bytes::new()).await.unwrap();
+            self.send_as("client-1", number, &recheck, Bytes::new()).await.unwrap();
+            while !node.upgrade().unwrap().rechecks.chunks.lock().is_empty() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
         }
-        let node = cluster.nodes[&loser].clone();
-        while node.upgrade().is_some_and(|node| !node.rechecked.lock().is_empty()) {
-            tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outvoted_member_takes_the_copy_of_the_other_two_unless_it_is_the_head() {
+    let after_loss = async |losers: &[u32]| {
+        let cluster = Cluster::start().await;
+        cluster.signed_write().await;
+        for loser in losers {
+            cluster.nodes[loser]
+                .upgrade()
+                .unwrap()
+                .store
+                .drop_chunk(CHAIN, CHUNK)
+                .unwrap();
         }
-        stores.map(|store| store.condemned().is_some())
+        cluster.recheck_all().await;
+        [1, 2, 3].map(|node| cluster.has_block(node))
     };
     let found = tokio::join!(
-        condemned_after_loss(1),
-        condemned_after_loss(2),
-        condemned_after_loss(3)
+        after_loss(&[1]),
+        after_loss(&[2]),
+        after_loss(&[3]),
+        after_loss(&[2, 3])
     );
-    assert_eq!(found, ([false; 3], [false, true, false], [false, false, true]));
+    assert_eq!(found, ([false, true, true], [true; 3], [true; 3], [true, false, false]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repaired_tail_takes_the_next_write() {
+    let cluster = Cluster::start().await;
+    let write = cluster.signed_write().await;
+    cluster.forward(2, removal(&write), Bytes::new()).await.unwrap();
+    assert!(!cluster.has_block(3));
+    cluster.recheck_all().await;
+    let states = || [1, 3].map(|node| cluster.nodes[&node].upgrade().unwrap().store.state(CHUNK).unwrap());
+    let [head, tail] = states();
+    assert!(cluster.has_block(3) && head == tail);
+
+    let (request, payload) = write_at(&cluster.chain(), CHUNK, 1, 2, CUT);
+    cluster.ask(StorageId(1), &request, &[payload]).await.unwrap();
+    let [next, tail] = states();
+    assert!(next.version > head.version && next == tail);
 }

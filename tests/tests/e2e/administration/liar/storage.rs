@@ -77,13 +77,14 @@ sed -i '1i confirm_reads = true' $DFS_CLUSTER; mkdir two; dfs mount two
 until grep -q 'other blocks than the rest' $D/log/meta-*.log; do
     dd if=two/kept bs=4096 iflag=direct status=none | cmp - <(seq 10000); anew cmp kept <(seq 10000); [ $SECONDS -lt 60 ]
 done
-raised NODE_OUTVOTED; PATIENCE=120; soon dfs verify $M/kept; soon grep -q 'not those of the rest' $D/log/storage-*.log
-anew cmp kept <(seq 10000)
+raised NODE_OUTVOTED; soon dfs verify $M/kept; soon says 'other blocks than the rest' dfs scrub errors
+echo more >> $M/kept; sync $M/kept; soon dfs verify $M/kept
+anew cmp kept <(seq 10000; echo more)
 ";
 
 #[test]
 #[ignore = "long: cargo xtask long byzantine"]
-fn an_outvoted_node_is_named_and_rebuilds_its_store() {
+fn an_outvoted_node_is_named_and_repairs_its_copy() {
     let cluster = DevCluster::up();
     script(&cluster, "seq 10000 > $M/kept; sync $M/kept; sleep 2");
     tokio::runtime::Runtime::new().unwrap().block_on(punch_tails(&cluster));
