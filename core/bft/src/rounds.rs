@@ -114,7 +114,7 @@ impl Rounds {
             .collect()
     }
 
-    /// Whether three have prevoted for this block, so that a fourth signature is not worth checking.
+    /// Whether three have prevoted for this block, so that a fourth need not be checked.
     pub(crate) fn has_polka(&self, round: u32, block: Option<Hash>) -> bool {
         block.is_some() && self.votes_for(round, Phase::Prevote, block).len() >= QUORUM
     }

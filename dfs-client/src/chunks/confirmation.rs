@@ -178,8 +178,8 @@ impl Chunks {
             match (agreeing.pop().zip(version), odd.into_iter().next()) {
                 (Some(((_, found), version)), None) => return Ok(Found { version, ..found }),
                 (Some(((_, found), version)), Some((_, odd))) => {
-                    // The tail has only what the second member has sent it. So those two may agree because
-                    // the second one keeps a write from the tail and from this reader.
+                    // The tail has only what the second member has sent it. So those two may agree
+                    // because the second one keeps a write from the tail and from this reader.
                     let is_ahead = chain.head() == Some(odd.node) && odd.version > version;
                     let only_lags = if is_ahead {
                         read.level == Level::One

@@ -10,7 +10,7 @@ pub const MEMBERS: usize = 4;
 pub const QUORUM: usize = 3;
 /// Among this many servers, one is honest.
 pub const WITNESSES: usize = 2;
-/// Most changes in one batch of a mount. A command costs far more than with Raft, whatever its size.
+/// Most changes in one batch of a mount. Even a small command costs far more than with Raft.
 pub const CHANGES_TOGETHER_MAX: usize = 256;
 
 /// A metadata server that has signed two statements which contradict each other.

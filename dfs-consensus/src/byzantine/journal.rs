@@ -259,8 +259,8 @@ impl Journal {
         indexes
     }
 
-    /// Every write to the log costs a sync. So steps wait until this replica sends what follows from
-    /// them, and a decision makes them needless.
+    /// Every write to the log costs a sync. So steps wait until this replica sends what follows
+    /// from them, and a decision makes them needless.
     pub(super) fn append(&mut self, records: Vec<Record>) -> Result<(), ConsensusError> {
         let is_step = |record: &Record| matches!(record, Record::Step(_));
         for record in records {
