@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::{SpanId, Trace, TraceId};
-use quinn::{ReadExactError, RecvStream, SendStream, WriteError};
+use quinn::{ReadExactError, RecvStream, SendStream, VarInt, WriteError};
 
 pub(crate) const PREFIX_BYTES: usize = 12;
 
@@ -207,6 +207,16 @@ pub(crate) async fn write(
     chunks.push(head.freeze());
     chunks.extend(payload.iter().filter(|part| !part.is_empty()).cloned());
     stream.write_all_chunks(&mut chunks).await
+}
+
+/// Resets a stream that is dropped unfinished, so that the peer does not take it for complete.
+pub(crate) struct ResetOnDrop(pub(crate) SendStream);
+
+impl Drop for ResetOnDrop {
+    fn drop(&mut self) {
+        // Fails if the stream is finished already, which is the usual case.
+        let _ = self.0.reset(VarInt::from_u32(0));
+    }
 }
 
 #[cfg(test)]

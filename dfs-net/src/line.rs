@@ -8,8 +8,7 @@ use quinn::{Connection, VarInt, WriteError};
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 
-use crate::frame;
-use crate::peer::ResetOnDrop;
+use crate::frame::{self, ResetOnDrop};
 
 /// The sending end, with the connection that it belongs to.
 #[derive(Default)]

@@ -28,7 +28,7 @@ use crate::boxed::BoxFuture;
 use crate::connect::{Standing, There, refusal};
 use crate::distance::NEAR;
 use crate::error::NetError;
-use crate::frame::{self, FrameError, ORIGIN_BYTES, PREFIX_BYTES};
+use crate::frame::{self, FrameError, ORIGIN_BYTES, PREFIX_BYTES, ResetOnDrop};
 use crate::line::Line;
 use crate::liveness;
 use crate::transport::CLIENT_WINDOW_BYTES;
@@ -529,15 +529,5 @@ impl SlotState {
             self.backoff.reset();
         }
         self.not_before = result.is_err().then(|| Instant::now() + self.backoff.next_pause());
-    }
-}
-
-/// Resets a stream that is dropped unfinished, so that the peer does not take it for complete.
-pub(crate) struct ResetOnDrop(pub(crate) SendStream);
-
-impl Drop for ResetOnDrop {
-    fn drop(&mut self) {
-        // Fails if the stream is finished already, which is the usual case.
-        let _ = self.0.reset(VarInt::from_u32(0));
     }
 }

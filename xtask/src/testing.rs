@@ -81,6 +81,11 @@ pub(crate) fn list_test_programs() -> Result<()> {
     list("--tests")
 }
 
+/// The same for the end-to-end tests alone.
+pub(crate) fn list_end_to_end() -> Result<()> {
+    list("--test e2e")
+}
+
 fn list(targets: &str) -> Result<()> {
     let mut list = for_tests("nextest list", targets);
     list.args(["--list-type", "binaries-only", "--message-format", "json"]);

@@ -16,8 +16,7 @@ const fn step(name: &'static str, run: fn(Lane) -> Result<()>) -> Step {
 const BUILD: &[Step] = &[
     step("format", |lane| lane.run(&mut cargo("fmt --all --check"))),
     step("release", |lane| lane.run(&mut testing::build_release())),
-    step("build-tests", |lane| lane.run(&mut testing::build_tests())),
-    step("clippy", |_| testing::check_lints()),
+    step("build-e2e", |_| testing::list_end_to_end()),
 ];
 
 const BESIDE_THE_BUILD: &[Step] = &[
@@ -27,32 +26,38 @@ const BESIDE_THE_BUILD: &[Step] = &[
     step("licences", licences),
 ];
 
-const TESTS: &[Step] = &[
-    step("unit", |lane| {
-        lane.run(testing::nextest().args(["-E", "not binary(e2e)"]))
-    }),
-    step("e2e", |lane| lane.run(&mut testing::nextest_end_to_end())),
+const END_TO_END: &[Step] = &[step("e2e", |lane| lane.run(&mut testing::nextest_end_to_end()))];
+
+/// End-to-end tests spend much of their time waiting.
+const BESIDE_END_TO_END: &[Step] = &[
+    step("build-tests", |lane| lane.run(&mut testing::build_tests())),
+    step("clippy", |_| testing::check_lints()),
+    step("doc", |lane| lane.run(&mut docs::of_libraries()?)),
 ];
 
-const BESIDE_THE_TESTS: &[Step] = &[step("doc", |lane| lane.run(&mut docs::of_libraries()?))];
+const UNIT: &[Step] = &[step("unit", |lane| {
+    testing::list_test_programs()?;
+    lane.run(testing::nextest().args(["-E", "not binary(e2e)"]))
+})];
 
 pub(crate) fn run(chosen: &[String]) -> Result<()> {
-    let all = [BUILD, BESIDE_THE_BUILD, TESTS, BESIDE_THE_TESTS].into_iter().flatten();
+    let all = [BUILD, BESIDE_THE_BUILD, END_TO_END, BESIDE_END_TO_END, UNIT]
+        .into_iter()
+        .flatten();
     let names: Vec<&str> = all.map(|step| step.name).collect();
     if let Some(unknown) = chosen.iter().find(|name| !names.contains(&name.as_str())) {
         bail!("there is no step {unknown:?}; there are: {}", names.join(", "));
     }
+    let mut chosen = chosen.to_vec();
     if chosen.is_empty() || chosen.iter().any(|name| name == "e2e") {
         tools::check_machine()?;
+        chosen.extend(chosen.first().map(|_| "build-e2e".to_owned()));
     }
-    let timetable = Timetable::new(chosen);
-    let outcome = timetable.run(BUILD, Lane::Beside, BESIDE_THE_BUILD).and_then(|()| {
-        // Before the other lane takes Cargo's lock.
-        if chosen.is_empty() || TESTS.iter().any(|step| chosen.iter().any(|name| name == step.name)) {
-            testing::list_test_programs()?;
-        }
-        timetable.run(TESTS, Lane::Idle, BESIDE_THE_TESTS)
-    });
+    let timetable = Timetable::new(&chosen);
+    let outcome = timetable
+        .run(BUILD, Lane::Beside, BESIDE_THE_BUILD)
+        .and_then(|()| timetable.run(END_TO_END, Lane::Idle, BESIDE_END_TO_END))
+        .and_then(|()| timetable.run(UNIT, Lane::Beside, &[]));
     timetable.print();
     outcome
 }

@@ -66,7 +66,10 @@ pub(crate) struct Node {
     pub(crate) refusals: Refusals,
     /// The chunks that the resync of a chain in one epoch may replace.
     pub(crate) outdated: Mutex<BTreeMap<(ChainId, Epoch), BTreeSet<ChunkId>>>,
-    pub(crate) rechecks: super::recheck::Rechecks,
+    /// The chunks on which a reader has outvoted this node, until they are repaired.
+    pub(crate) rechecked: Mutex<BTreeSet<ChunkId>>,
+    /// Such a repair has up to a whole chunk in memory.
+    pub(crate) repair_turn: tokio::sync::Mutex<()>,
     /// Measures how quick the disk is.
     pub(crate) syncs: Arc<Meter>,
     pub(crate) writes: Meter,

@@ -15,7 +15,6 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::read_digest::digest_of_blocks;
 use dfs_common::wire::storage::{ChunkState, DamageOutcome, FoundBy, StorageRequest, StorageResponse};
 use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Epoch, ErrorCode, Reason, Result, StorageId};
-use parking_lot::Mutex;
 
 use super::blocking::blocking;
 use super::node::Node;
@@ -39,13 +38,6 @@ impl Reason for Unrepaired {
     fn code(&self) -> ErrorCode {
         ErrorCode::ConditionFailed
     }
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Rechecks {
-    pub(super) chunks: Mutex<BTreeSet<ChunkId>>,
-    /// A repair has up to a whole chunk in memory.
-    turn: tokio::sync::Mutex<()>,
 }
 
 /// Both other members agree against this node.
@@ -124,14 +116,14 @@ async fn look(node: &Node, chain: ChainId, chunk: ChunkId) -> Result<Option<Diff
 /// Returns after the first look, so that a reader pays for a needless one.
 pub(super) async fn begin(node: &Arc<Node>, chain: ChainId, chunk: ChunkId) -> Result<StorageResponse> {
     let found = look(node, chain, chunk).await?;
-    let mut chunks = node.rechecks.chunks.lock();
+    let mut chunks = node.rechecked.lock();
     if let Some(found) = found.filter(|_| chunks.len() < CHUNKS_MAX && chunks.insert(chunk)) {
         let node = Arc::clone(node);
         tokio::spawn(async move {
             if let Some(Err(error)) = node.stopping.run_until_cancelled(repair(&node, chain, found)).await {
                 tracing::warn!(%chunk, %error, "outvoted by a reader, and not repaired");
             }
-            node.rechecks.chunks.lock().remove(&chunk);
+            node.rechecked.lock().remove(&chunk);
         });
     }
     Ok(StorageResponse::Rechecking)
@@ -164,7 +156,7 @@ async fn fetch(node: &Node, chain: ChainId, found: &Difference, first: u32) -> R
 
 async fn repair(node: &Node, chain: ChainId, found: Difference) -> Result<()> {
     tokio::time::sleep(STEADY).await;
-    let (_turn, chunk, mut patches) = (node.rechecks.turn.lock().await, found.theirs.chunk, Vec::new());
+    let (_turn, chunk, mut patches) = (node.repair_turn.lock().await, found.theirs.chunk, Vec::new());
     for &first in &found.firsts {
         patches.push(fetch(node, chain, &found, first).await?);
     }

@@ -228,7 +228,7 @@ impl Cluster {
                 chunk: CHUNK,
             };
             self.send_as("client-1", number, &recheck, Bytes::new()).await.unwrap();
-            while !node.upgrade().unwrap().rechecks.chunks.lock().is_empty() {
+            while !node.upgrade().unwrap().rechecked.lock().is_empty() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         }
