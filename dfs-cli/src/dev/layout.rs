@@ -182,6 +182,9 @@ impl DevCluster {
     /// Assigns such an address to each of these processes, which are about to start, and writes the
     /// file in which Prometheus finds them.
     pub(super) fn assign_metrics(&self, names: &[String]) -> Outcome<()> {
+        // Several processes may be started at once.
+        let turn = fs::File::open(&self.directory)?;
+        turn.lock()?;
         let mut settings = self.settings()?;
         let servers: Vec<_> = self
             .nodes

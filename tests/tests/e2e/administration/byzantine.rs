@@ -37,6 +37,8 @@ work 1
 # A mount misses a change of the chains, which two servers then no longer remember.
 TWO=$(pgrep -f "dfs mount .*$L/two"); sync two; kill -STOP $TWO; stop storage-1; start storage-1; healthy
 for n in 1 2; do stop meta-$n; start meta-$n; healthy; done; kill -CONT $TWO
+stop meta-{1..4}; fails 'no three of the four' dfs health
+for n in {1..4}; do start meta-$n & STARTS+=($!); done; for n in "${STARTS[@]}"; do wait $n; done; healthy
 P=$(primary); stop $P; work 2; raised META_DOWN
 # It has lost its disk, and is needed as soon as it has caught up.
 rm -rf $D/nodes/$P/data; start $P; healthy

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::{DEADLINE, long_script, script};
 
-/// Makes the tail of each chain punch holes into its chunks, in the name of the second member.
+/// Makes the tail of each chain punch holes into its first chunk, in the name of the second member.
 async fn punch_tails(cluster: &DevCluster) {
     let config: ClusterConfig = toml::from_str(&fs::read_to_string(cluster.config()).unwrap()).unwrap();
     let authority = CertificateAuthority::load(&cluster.data.join("ca")).unwrap();
@@ -71,22 +71,26 @@ async fn punch_tails(cluster: &DevCluster) {
     }
 }
 
-const REPAIR: &str = r"
-fails '' dfs verify $M/kept
-sed -i '1i confirm_reads = true' $DFS_CLUSTER; mkdir two; dfs mount two
-until grep -q 'other blocks than the rest' $D/log/meta-*.log; do
-    dd if=two/kept bs=4096 iflag=direct status=none | cmp - <(seq 10000); anew cmp kept <(seq 10000); [ $SECONDS -lt 60 ]
-done
-raised NODE_OUTVOTED; soon dfs verify $M/kept; soon says 'other blocks than the rest' dfs scrub errors
-echo more >> $M/kept; sync $M/kept; soon dfs verify $M/kept
-anew cmp kept <(seq 10000; echo more)
-";
+/// Only reads at ONE reach a tail.
+const REPAIR: &str = r#"
+wrong() { for file in $M/f*; do dfs verify $file > /dev/null 2>&1 || echo $file; done; }
+fewer() { wrong > after; [ $(wc -l < after) -lt $(wc -l < before) ]; }
+wrong > before; [ -s before ]
+sed -i '1i confirm_reads = true' $DFS_CLUSTER; mkdir two; dfs mount two -o read=ONE
+for file in two/f*; do cmp $file <(seq 10000); done
+raised NODE_OUTVOTED; soon says 'other blocks than the rest' dfs scrub errors; soon fewer
+file=$(comm -23 before after | head -1); echo more >> $file; sync $file; soon dfs verify $file
+is "$(anew tail -2 $(basename $file) | xargs)" '10000 more'
+"#;
 
 #[test]
 #[ignore = "long: cargo xtask long byzantine"]
 fn an_outvoted_node_is_named_and_repairs_its_copy() {
     let cluster = DevCluster::up();
-    script(&cluster, "seq 10000 > $M/kept; sync $M/kept; sleep 2");
+    script(
+        &cluster,
+        "for n in {1..24}; do seq 10000 > $M/f$n; sync $M/f$n; done; sleep 2",
+    );
     tokio::runtime::Runtime::new().unwrap().block_on(punch_tails(&cluster));
     long_script(&cluster, REPAIR);
 }
