@@ -32,18 +32,25 @@ const END_TO_END: &[Step] = &[step("e2e", |lane| lane.run(&mut testing::nextest_
 const BESIDE_END_TO_END: &[Step] = &[
     step("build-tests", |lane| lane.run(&mut testing::build_tests())),
     step("clippy", |_| testing::check_lints()),
-    step("doc", |lane| lane.run(&mut docs::of_libraries()?)),
 ];
 
 const UNIT: &[Step] = &[step("unit", |lane| {
-    testing::list_test_programs()?;
     lane.run(testing::nextest().args(["-E", "not binary(e2e)"]))
 })];
 
+const BESIDE_UNIT: &[Step] = &[step("doc", |lane| lane.run(&mut docs::of_libraries()?))];
+
 pub(crate) fn run(chosen: &[String]) -> Result<()> {
-    let all = [BUILD, BESIDE_THE_BUILD, END_TO_END, BESIDE_END_TO_END, UNIT]
-        .into_iter()
-        .flatten();
+    let all = [
+        BUILD,
+        BESIDE_THE_BUILD,
+        END_TO_END,
+        BESIDE_END_TO_END,
+        UNIT,
+        BESIDE_UNIT,
+    ]
+    .into_iter()
+    .flatten();
     let names: Vec<&str> = all.map(|step| step.name).collect();
     if let Some(unknown) = chosen.iter().find(|name| !names.contains(&name.as_str())) {
         bail!("there is no step {unknown:?}; there are: {}", names.join(", "));
@@ -57,7 +64,13 @@ pub(crate) fn run(chosen: &[String]) -> Result<()> {
     let outcome = timetable
         .run(BUILD, Lane::Beside, BESIDE_THE_BUILD)
         .and_then(|()| timetable.run(END_TO_END, Lane::Idle, BESIDE_END_TO_END))
-        .and_then(|()| timetable.run(UNIT, Lane::Beside, &[]));
+        .and_then(|()| {
+            // Before the other lane takes Cargo's lock.
+            if chosen.is_empty() || chosen.iter().any(|name| name == "unit") {
+                testing::list_test_programs()?;
+            }
+            timetable.run(UNIT, Lane::Idle, BESIDE_UNIT)
+        });
     timetable.print();
     outcome
 }

@@ -33,9 +33,10 @@ whole=$(expected /site 'create /site/secret/s,write /site/secret/s 2,')
 dfs feed run piped -- sh -c '[ -e ready ] && cat >> piped' 2> piped.log & soon grep -q 'sh has failed' piped.log; touch ready
 soon has piped "$whole"; is "$(head -1 piped | jq -r .by)" user:alice
 dfs feed run files --files out & soon grep -q '"remove","path":"/site/e"' -r out; kill -9 $!; wait $! || true
-mkdir $M/site/later; dfs feed run files --files out & soon grep -q later -r out; kill $!; wait $!
+mkdir $M/site/later; dfs feed run files --files out & soon grep -q later -r out
+# The rotation of keys may add records at any time.
+is_read() { is "$(dfs feed list -o json | jq '.[0].unread_records')" 0; }; soon is_read; kill $!; wait $!
 cat out/*.jsonl > hourly; has hourly "$whole,create /site/later"
-is "$(dfs feed list -o json | jq '.[0].unread_records')" 0
 fails 'feeds need' dfs audit settings --hosts false
 watch moving $M/site/later; mv $M/site/later $M/site/rotated; wait $! && false; grep -q 'was moved' moving.log
 "#;
