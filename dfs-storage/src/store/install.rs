@@ -47,7 +47,7 @@ impl ChunkStore {
         self.log.install_begin(chain, chunk)
     }
 
-    /// Adds runs to the staged copy; payload as in [`ChunkRead`].
+    /// Adds runs to the staged copy; payload as in [`super::ChunkRead`].
     pub fn install_part(
         &self,
         chunk: ChunkId,
