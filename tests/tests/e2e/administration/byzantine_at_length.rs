@@ -30,7 +30,7 @@ slow() {
 equivocating() {
     until P=$(primary); twin $P; PATIENCE=5 raised META_BANNED; do kill $TWIN; done
     sleep .5; kill $TWIN; stop $P
-    dfs meta replace $D $P 127.0.0.1:$(port) > /dev/null; start $P; healthy
+    dfs meta replace $D $P 127.0.0.1:$(port) > /dev/null; rm -rf $D/replaced; start $P; healthy
 }
 for kind in silent slow equivocating; do
     for run in $(seq ${RUNS:-20}); do stall $kind; done
