@@ -260,7 +260,8 @@ fn rows(world: &World) -> Vec<(Vec<u8>, Vec<u8>)> {
     rows
 }
 
-#[tokio::test]
+/// With a real clock, background tasks would change rows at any time.
+#[tokio::test(start_paused = true)]
 async fn copies_of_every_update_change_nothing_more() {
     let world = World::start();
     world.storage().await;
