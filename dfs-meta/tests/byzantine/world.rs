@@ -179,6 +179,11 @@ impl World {
         Some((self.faulty.0 as usize - 1, lie))
     }
 
+    /// Whether this server hears of no command, and makes empty blocks all the time.
+    fn censors(&self, at: usize) -> bool {
+        self.liar() == Some((at, Lie::Censor)) && self.servers[at].member.replica.head().primary == self.faulty
+    }
+
     fn honest(&self) -> impl Iterator<Item = &Server> {
         self.servers.iter().filter(|server| self.is_honest(server.id))
     }
@@ -246,6 +251,7 @@ impl World {
                 let at = self.below(4) as usize;
                 self.crash(at);
             }
+            Event::Deliver(at, _, Message::Endorse(..)) if self.censors(at) => {}
             Event::Wish(life, wish) if self.servers[life.0].life == life => self.grant(life.0, wish),
             Event::Wish(..) | Event::Return(_, None) => {}
             Event::Deliver(at, from, message) => {
@@ -276,6 +282,10 @@ impl World {
         self.after(TICK_MS, Event::Tick);
         let looks = self.now_ms.is_multiple_of(LOOK_MS);
         for at in 0..self.servers.len() {
+            if self.censors(at) {
+                let next = self.servers[at].height() + 1;
+                self.servers[at].member.replica.want(next);
+            }
             if looks {
                 let now = self.now(at);
                 self.servers[at].look(now);
