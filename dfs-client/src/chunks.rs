@@ -7,11 +7,13 @@
 //! its level needs.
 
 mod capabilities;
+mod changes;
 mod confirmation;
 mod delivery;
 mod members;
 mod reason;
 mod signing;
+mod turns;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,8 +38,10 @@ use tokio::time::Instant;
 use crate::meta::Session;
 use crate::network::ClientNetwork;
 use crate::routing::RoutingCache;
+use changes::{Changes, Changing};
 use members::{Ask, Target, of_head};
 use reason::Reason;
+use turns::Turns;
 
 /// When each node was outvoted.
 type Distrust = std::collections::BTreeMap<StorageId, Instant>;
@@ -50,22 +54,14 @@ pub(crate) struct Chunks {
     seen: Mutex<Seen>,
     /// Chains that this mount has ever changed at ONE.
     at_one: Mutex<BTreeSet<ChainId>>,
-    /// Changes of data that have begun, and those that have ended.
-    changes: [AtomicU64; 2],
+    changes: Changes,
+    turns: Turns,
     location: RwLock<Location>,
     /// `None`: one member's answer to a read is believed.
     distrust: Option<Mutex<Distrust>>,
     /// `None`: the cluster is in memory.
     signer: Option<Signer>,
     signs: AtomicBool,
-}
-
-struct Changing<'a>(&'a AtomicU64);
-
-impl Drop for Changing<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_add(1, Ordering::SeqCst);
-    }
 }
 
 /// A member's answer.
@@ -146,7 +142,8 @@ impl Chunks {
             distrust: None,
             signer: None,
             signs: AtomicBool::new(false),
-            changes: Default::default(),
+            changes: Changes::default(),
+            turns: Turns::default(),
             location: RwLock::new(Location {
                 machine: dfs_net::machine::host_name(),
                 ..Location::default()
@@ -168,18 +165,16 @@ impl Chunks {
         &self.routing
     }
 
-    fn begin_change(&self, chain: ChainId, level: Level) -> Changing<'_> {
+    fn begin_change(&self, (chain, data): (ChainId, DataId), level: Level) -> Changing<'_> {
         if level == Level::One {
             self.at_one.lock().insert(chain);
         }
-        self.changes[0].fetch_add(1, Ordering::SeqCst);
-        Changing(&self.changes[1])
+        self.changes.begin(data)
     }
 
-    /// How many changes of data this mount has made. `None`: one is in progress.
-    pub(crate) fn changes(&self) -> Option<u64> {
-        let ended = self.changes[1].load(Ordering::SeqCst);
-        (self.changes[0].load(Ordering::SeqCst) == ended).then_some(ended)
+    /// Rises with this mount's changes of a file. `None`: one is in progress.
+    pub(crate) fn changes(&self, data: DataId) -> Option<u64> {
+        self.changes.count(data)
     }
 
     pub(crate) fn set_domains(&self, rack: Option<String>, site: Option<String>) {
@@ -218,7 +213,9 @@ impl Chunks {
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Written> {
-        let _changing = self.begin_change(chain, level);
+        let _changing = self.begin_change((chain, chunk.data), level);
+        // Those ahead of it end by their deadlines, which are earlier or little later.
+        let _turn = self.turns.take(chunk).await;
         let id = self.request_id(session, chain);
         let what = || format!("{} inode {inode} chunk {}", doing(mutation), chunk.index);
         let ask = Ask {
@@ -442,7 +439,7 @@ impl Chunks {
         (session, cut, volume): (SessionId, CutEpoch, VolumeId),
         deadline: Instant,
     ) -> Result<Epoch> {
-        let _changing = self.begin_change(chain, level);
+        let _changing = self.begin_change((chain, data), level);
         let what = || format!("truncate of inode {inode} from chunk {from}");
         let ask = Ask {
             inode,

@@ -23,7 +23,8 @@ use std::time::Duration;
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::{ClusterId, InodeId, Result};
-use dfs_tasks::{Started, trace};
+use dfs_tasks::inline::{self, Started};
+use dfs_tasks::trace;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -34,7 +35,6 @@ use crate::leader::{Leader, mismatch};
 use crate::meta::refusals::ReportedUpTo;
 use crate::mount::Mount;
 use crate::mount::cached::Cached;
-use crate::mount::reason::Reason;
 use crate::network::ClientNetwork;
 
 /// One mount. Clones share it; the background tasks end with the last clone.
@@ -88,11 +88,9 @@ impl std::fmt::Debug for Client {
 
 /// Runs `work` to its end even if the caller goes away.
 pub(crate) async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
-    match dfs_tasks::start(trace::follow(work)) {
-        Started::Done(outcome) => outcome,
-        Started::Waiting(task) => task
-            .await
-            .unwrap_or_else(|error| Err(Reason::TaskDied { whose: "a", error }.into())),
+    match inline::start(trace::follow(work)) {
+        Started::Done(outcome) => outcome?,
+        Started::Waiting(task) => task.await?,
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod allowances;
 pub(crate) mod cached;
+pub(crate) mod prefetched;
 pub(crate) mod read_ahead;
 pub(crate) mod reason;
 pub(crate) mod state;
@@ -100,6 +101,7 @@ pub(crate) struct Mount {
     /// For writes that are acknowledged and not yet both synced and committed.
     pub(crate) kept_room: Arc<Budget>,
     pub(crate) ahead_room: Arc<Semaphore>,
+    pub(crate) prefetched: Arc<prefetched::Prefetched>,
     pub(crate) files: Mutex<Files>,
     pub(crate) background: Mutex<Background>,
     pub(crate) locks: Locks,
@@ -233,6 +235,7 @@ impl Mount {
             bounds,
             kept_room: Arc::new(Budget::new(kept_bytes)),
             ahead_room: Arc::new(Semaphore::new(ahead_bytes)),
+            prefetched: Arc::default(),
             files: Mutex::new(Files {
                 open: BTreeMap::new(),
                 handles: BTreeMap::new(),

@@ -14,7 +14,7 @@ use dfs_common::wire::meta::{MetaRequest, MetaResponse, Notices};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Error, ErrorCode, MetaId, Reason, Result, Role, StorageId};
 use dfs_crypto::Credentials;
-use dfs_net::{BootInstant, BoxFuture, Endpoint, GroupLeader};
+use dfs_net::{BootInstant, BoxFuture, Endpoint, GroupLeader, Urgency};
 use tokio::time::Instant;
 
 /// The answer of a [`Transport`].
@@ -111,7 +111,9 @@ impl ClientNetwork {
             let (response, bytes) = match &self.link {
                 Link::Quic(endpoint) => {
                     let (peer, begun) = (endpoint.peer(node.0.into(), node.1), Instant::now());
-                    let answer = peer.call::<_, StorageResponse>(lane, request, payload, deadline).await;
+                    let answer = peer
+                        .call_storage((lane, Urgency::Awaited), request, payload, deadline)
+                        .await;
                     let read = answer.as_ref().ok().map(|(_, bytes)| bytes);
                     note_traffic(node.0, request, (payload, read), begun.elapsed());
                     answer.map_err(Error::from)?

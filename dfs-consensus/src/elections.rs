@@ -234,6 +234,12 @@ impl Elections {
         self.rest.map_or(due, |rest| due.max(rest)) + self.saving * SAVES * candidates
     }
 
+    /// For so long no news can make an election due, not even that of the leader's death.
+    pub(super) fn not_due_for(&self, now: Instant) -> Duration {
+        let lease_ms = if self.members.len() > 1 { LEASE_MS } else { 0 };
+        (self.heard + Duration::from_millis(lease_ms)).saturating_duration_since(now)
+    }
+
     /// Records that this server has asked the others or stood, and schedules the next attempt.
     pub(super) fn tried(&mut self, chance: u64, now: Instant) {
         self.attempts += 1;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use dfs_tasks::inline::blocking;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{AnyError, EntryPayload, OptionalSend, StorageIOError};
 
@@ -36,14 +37,6 @@ const INLINE_BYTES: usize = 1 << 10;
 /// When the last batch began to be applied, and how long that took. A command shows this as its own
 /// span; under load it may be that of the next batch.
 pub(crate) static LAST_APPLY: parking_lot::Mutex<Option<(Instant, Duration)>> = parking_lot::Mutex::new(None);
-
-/// Runs blocking work so that it does not hold up other tasks.
-pub(crate) fn blocking<R>(work: impl FnOnce() -> R) -> R {
-    match tokio::runtime::Handle::try_current().map(|handle| handle.runtime_flavor()) {
-        Ok(tokio::runtime::RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        _ => work(),
-    }
-}
 
 fn read_position(machine: &dyn StateMachine) -> Result<Position, ConsensusError> {
     match machine.position().map_err(ConsensusError::Machine)? {

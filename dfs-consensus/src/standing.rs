@@ -23,6 +23,9 @@ use super::types::{Raft, Vote};
 /// Interval between checks whether it is time to stand.
 const TICK: Duration = Duration::from_millis(10);
 
+/// The same while this server leads. After that it leaves the first attempt to the others.
+const LEADER_TICK: Duration = Duration::from_millis(200);
+
 /// Longest pause that the others may ask for; their leases are shorter.
 const PAUSE_MAX_MS: u32 = 1_000;
 
@@ -77,11 +80,15 @@ impl Standing {
     }
 
     async fn stand(&self) {
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut chance = self.chance();
         loop {
-            ticks.tick().await;
+            let leads = self.leadership.borrow().is_self;
+            let pause = if leads {
+                LEADER_TICK
+            } else {
+                self.elections.lock().not_due_for(Instant::now())
+            };
+            tokio::time::sleep(pause.max(TICK)).await;
             {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow();

@@ -38,6 +38,11 @@ pub trait DiskFile: Send + Sync {
     fn write_at(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()>;
     /// Fills `into`; a file that ends before that is `UnexpectedEof`.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
+    /// Like [`Self::read_at`], into a new buffer.
+    fn read_vec(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        self.read_at(offset, &mut bytes).map(|()| bytes)
+    }
     fn size_bytes(&self) -> io::Result<u64>;
     fn sync_data(&self) -> io::Result<()>;
     /// Keeps the file open until [`Self::let_close`]. Writes to a file that stays open need no

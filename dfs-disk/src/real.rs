@@ -1,19 +1,25 @@
 //! The real disk: a directory in a Linux file system.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, IoSlice, Write};
+use std::io::{self, IoSlice, IoSliceMut, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use dfs_metrics::{DISK, DiskOperation};
+use dfs_tasks::inline;
+use rustix::buffer::spare_capacity;
 use rustix::fs::FallocateFlags;
+use rustix::io::ReadWriteFlags;
 
 use super::files::{OpenFiles, Segment};
 use super::interface::{Disk, DiskFile};
 
 /// Buffers in one vectored write; the log uses three or four, the kernel takes 1024.
 const MAX_PARTS: usize = 16;
+
+/// A read up to this size first tries the page cache, on the thread that asks.
+const CACHED_READ_MAX_BYTES: usize = 80 << 10;
 
 #[derive(Debug)]
 pub struct RealDisk {
@@ -181,7 +187,22 @@ impl DiskFile for RealFile {
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         DISK.measure(DiskOperation::Read, || {
-            self.0.read(|file| file.read_exact_at(into, offset))
+            self.0.read(|file| {
+                if into.len() <= CACHED_READ_MAX_BYTES && read_cached(file, offset, into) {
+                    return Ok(());
+                }
+                inline::blocking(|| file.read_exact_at(into, offset))
+            })
+        })
+    }
+
+    fn read_vec(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        if length <= CACHED_READ_MAX_BYTES {
+            let mut bytes = vec![0; length];
+            return self.read_at(offset, &mut bytes).map(|()| bytes);
+        }
+        DISK.measure(DiskOperation::Read, || {
+            self.0.read(|file| inline::blocking(|| read_new(file, offset, length)))
         })
     }
 
@@ -200,6 +221,27 @@ impl DiskFile for RealFile {
     fn let_close(&self) {
         self.0.let_close();
     }
+}
+
+/// Reads without waiting for the disk. Returns whether the page cache had everything.
+fn read_cached(file: &File, offset: u64, into: &mut [u8]) -> bool {
+    let length = into.len();
+    rustix::io::preadv2(file, &mut [IoSliceMut::new(into)], offset, ReadWriteFlags::NOWAIT) == Ok(length)
+}
+
+/// Reads into memory that is not filled with zeros first.
+fn read_new(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(length);
+    while bytes.len() < length {
+        let at = offset + bytes.len() as u64;
+        match rustix::io::pread(file, spare_capacity(&mut bytes), at) {
+            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(_) | Err(rustix::io::Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    bytes.truncate(length);
+    Ok(bytes)
 }
 
 fn write_all_at(file: &File, mut offset: u64, parts: &[&[u8]]) -> io::Result<()> {

@@ -10,7 +10,7 @@ use dfs_common::wire::observe::{About, Tally, is_routine};
 use dfs_common::{ErrorCode, InodeId, Result, Trace};
 use dfs_metrics::{MOUNT, is_failure};
 use dfs_tasks::activity::{self, Ended};
-use dfs_tasks::{Span, contained, trace};
+use dfs_tasks::{Span, contained, inline, trace};
 use fuser::{Errno, Request};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -231,7 +231,7 @@ impl Requests {
                 Ok(())
             }),
         );
-        let _ = self.within(|| dfs_tasks::start(work));
+        let _ = self.within(|| inline::run_woken(|| inline::start(work)));
     }
 
     /// Answers on the FUSE thread, for work that did not have to wait.

@@ -11,10 +11,11 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use dfs_common::units::{MAX_ANSWER_SIZE_BYTES, MAX_HEADER_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES};
 use dfs_common::{SpanId, Trace, TraceId};
 use quinn::{ReadExactError, RecvStream, SendStream, VarInt, WriteError};
+use tokio::io::AsyncReadExt;
 
 pub(crate) const PREFIX_BYTES: usize = 12;
 
@@ -50,6 +51,8 @@ pub(crate) enum FrameError {
     Read(#[from] ReadExactError),
     #[error(transparent)]
     Chunk(#[from] quinn::ReadError),
+    #[error(transparent)]
+    Rest(#[from] std::io::Error),
     #[error("the stream ended within a payload")]
     Short,
     #[error("the stream continues after its payload")]
@@ -171,11 +174,11 @@ async fn read_bytes(stream: &mut RecvStream, length: usize) -> Result<Bytes, Fra
     let mut whole = BytesMut::with_capacity(length);
     whole.extend_from_slice(&first);
     while whole.len() < length {
-        let chunk = stream
-            .read_chunk(length - whole.len(), true)
-            .await?
-            .ok_or(FrameError::Short)?;
-        whole.extend_from_slice(&chunk.bytes);
+        // One call takes all packets that have arrived.
+        let missing = length - whole.len();
+        if stream.read_buf(&mut (&mut whole).limit(missing)).await? == 0 {
+            return Err(FrameError::Short);
+        }
     }
     Ok(whole.freeze())
 }

@@ -106,7 +106,7 @@ pub async fn ask_as_guest(
     let mut config = ClientConfig::new(Arc::new(
         QuicClientConfig::try_from(tls).map_err(NetError::credentials)?,
     ));
-    config.transport_config(Transports::new().toward(address.ip()));
+    config.transport_config(Transports::new().toward(address));
     let socket = transport::socket(transport::any_address_like(address)).await?;
     let endpoint = quinn::Endpoint::new(transport::endpoint_config(), None, socket, Arc::new(TokioRuntime));
     let endpoint = endpoint.map_err(|error| unreachable(error.into()))?;

@@ -6,6 +6,7 @@
 //! a [`Service`]. Each request has its own QUIC stream, so no request waits behind the bytes of
 //! another, and dropping the future cancels the work on both sides.
 
+mod batch;
 pub mod boot_clock;
 mod boxed;
 mod connect;
@@ -28,11 +29,13 @@ pub mod peer;
 pub mod quorum;
 mod refusals;
 mod renewal;
+mod runtime;
 mod server;
 mod shares;
 mod transport;
 mod validity;
 
+pub use batch::Urgency;
 pub use boot_clock::{BootInstant, wall_clock};
 pub use boxed::BoxFuture;
 pub use endpoint::Endpoint;

@@ -18,6 +18,7 @@ use crate::error::NetError;
 use crate::initials::Sieved;
 use crate::liveness::greeting::WatchSecret;
 use crate::refusals::Refusals;
+use crate::runtime::InlineRuntime;
 use crate::transport::{self, Transports};
 use crate::validity::Valid;
 
@@ -83,7 +84,7 @@ impl Local {
         let config = transport::endpoint_config();
         let sieved = Arc::clone(&socket) as _;
         let quic =
-            quinn::Endpoint::new_with_abstract_socket(config, None, sieved, Arc::new(TokioRuntime)).map_err(fail)?;
+            quinn::Endpoint::new_with_abstract_socket(config, None, sieved, Arc::new(InlineRuntime)).map_err(fail)?;
         let address = quic.local_addr().map_err(fail)?;
         Ok(Self {
             quic,
@@ -112,7 +113,7 @@ impl Local {
 
     pub(crate) fn client_config(&self, toward: SocketAddr) -> ClientConfig {
         let mut config = ClientConfig::new(Arc::clone(&self.presented.lock().client) as _);
-        config.transport_config(self.transports.toward(toward.ip()));
+        config.transport_config(self.transports.toward(toward));
         config
     }
 
@@ -124,7 +125,7 @@ impl Local {
 
     pub(crate) fn server_config(&self, toward: SocketAddr) -> ServerConfig {
         let mut config = ServerConfig::with_crypto(Arc::clone(&self.presented.lock().server) as _);
-        config.transport_config(self.transports.toward(toward.ip()));
+        config.transport_config(self.transports.toward(toward));
         config
     }
 }

@@ -1,6 +1,6 @@
 //! The requesting side of connections to another process. Each lane has its own connections, which
-//! are made when needed. All requests that wait for a connection share one attempt. Clients and
-//! storage nodes close the connections that they do not use.
+//! are made when needed. All requests that wait for a connection share one attempt. Unused
+//! connections are closed, except within a group of metadata or key servers.
 //!
 //! A deadline is time for the peer's work. If the peer is far away, its round trips come on top.
 
@@ -24,6 +24,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::batch::Batches;
 use crate::boxed::BoxFuture;
 use crate::connect::{Standing, There, refusal};
 use crate::distance::NEAR;
@@ -44,8 +45,8 @@ const _: () = assert!(
     "the largest request fits the window"
 );
 
-/// Clients and storage nodes close a connection that has had no request for one to two times this
-/// long. Keeping it costs both sides several packets a second, and there are many of them.
+/// A connection is closed when it has had no request for one to two times this long. Keeping it
+/// costs both sides several packets a second, and there are many of them.
 const UNUSED: Duration = Duration::from_secs(5);
 
 /// A request on a new connection takes three round trips.
@@ -71,7 +72,7 @@ impl Reason for BadMessage {
 /// A handle on another process. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Peer {
-    inner: Arc<PeerInner>,
+    pub(crate) inner: Arc<PeerInner>,
 }
 
 pub(crate) struct PeerInner {
@@ -81,6 +82,7 @@ pub(crate) struct PeerInner {
     bulk: [Arc<Slot>; BULK_CONNECTIONS],
     turn: AtomicUsize,
     line: Line,
+    pub(crate) batches: Batches,
     /// Waits for the death of the last process that was reached, while there are connections to it.
     watch: Mutex<Option<(Incarnation, JoinHandle<()>)>>,
     /// The process has died. Until another one listens at its address, connection attempts fail at
@@ -249,6 +251,7 @@ impl PeerInner {
             bulk: std::array::from_fn(|_| Arc::default()),
             turn: AtomicUsize::new(0),
             line: Line::default(),
+            batches: Batches::default(),
             watch: Mutex::new(None),
             gone: Arc::default(),
         }
@@ -441,7 +444,9 @@ impl PeerInner {
     fn start(&self, slot: &Arc<Slot>, state: &mut SlotState, lane: Lane) -> Attempt {
         let (publish, attempt) = watch::channel(None);
         state.attempt = Some(attempt.clone());
-        let (not_before, closes_unused) = (state.not_before, matches!(self.me.role, Role::Client | Role::Storage));
+        // An election must not wait for a handshake.
+        let is_of_own_group = self.me.role == self.there.name.role && self.me.role != Role::Storage;
+        let (not_before, closes_unused) = (state.not_before, !is_of_own_group);
         let (slot, there, gone) = (Arc::clone(slot), self.there.clone(), Arc::clone(&self.gone));
         tokio::spawn(async move {
             if let Some(not_before) = not_before {

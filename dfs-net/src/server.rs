@@ -16,7 +16,7 @@ use dfs_common::wire::{Hello, Lane};
 use dfs_common::{Error, ErrorCode, NodeName, Reason, Role, Trace, codec};
 use dfs_crypto::{PeerIdentity, identity_of};
 use dfs_metrics::Count;
-use dfs_tasks::{Span, trace};
+use dfs_tasks::{Span, inline, trace};
 use quinn::{Connection, ConnectionError, RecvStream, SendStream, VarInt};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -146,7 +146,7 @@ pub(crate) async fn serve<S: Service>(endpoint: Arc<Local>, service: Arc<S>, shu
             Arc::clone(&shares),
         );
         let guests = Arc::clone(&guests);
-        tokio::spawn(async move {
+        inline::spawn(async move {
             tokio::select! {
                 () = shutdown.cancelled() => {}
                 () = connection(&endpoint, &service, (incoming, handshake), (&shares, &guests)) => {}
@@ -207,7 +207,7 @@ async fn connection<S: Service>(
     let serve = async {
         while let Ok((send, recv)) = connection.accept_bi().await {
             let (service, held) = (Arc::clone(service), Arc::clone(&share));
-            tokio::spawn(async move { request(&*service, caller, (send, recv), &held).await });
+            inline::spawn(async move { request(&*service, caller, (send, recv), &held).await });
             // Each connection and each request of this client holds a reference to the share,
             // including waiting requests.
             if caller.peer.name.role == Role::Client && Arc::strong_count(&share) > AT_ONCE_MAX {

@@ -17,10 +17,9 @@ use rustix::net::sockopt;
 
 use crate::error::NetError;
 
-/// A peer that is silent for this long is considered dead. At the interval of [`KEEP_ALIVE`], that
-/// takes four lost probes.
+/// A peer that is silent for this long is considered dead. QUIC sends a lost probe again by itself.
 pub(crate) const IDLE_TIMEOUT_MS: u32 = 700;
-const KEEP_ALIVE: Duration = Duration::from_millis(150);
+const KEEP_ALIVE: Duration = Duration::from_millis(250);
 
 /// Largest UDP payload of IPv4.
 const LOOPBACK_MTU: u16 = 65_507;
@@ -73,13 +72,26 @@ impl Transports {
         }
     }
 
-    pub(crate) fn toward(&self, address: IpAddr) -> Arc<TransportConfig> {
-        Arc::clone(match address.to_canonical() {
-            address if !address.is_loopback() => &self.network,
+    pub(crate) fn toward(&self, address: SocketAddr) -> Arc<TransportConfig> {
+        let ip = address.ip().to_canonical();
+        // An administrator may have lowered the MTU of loopback.
+        let is_narrow = || route_mtu((ip, address.port()).into()).is_ok_and(|mtu| mtu < u32::from(u16::MAX));
+        Arc::clone(match ip {
+            ip if !ip.is_loopback() || is_narrow() => &self.network,
             IpAddr::V4(_) => &self.loopback,
             IpAddr::V6(_) => &self.loopback_v6,
         })
     }
+}
+
+/// The MTU of the route to an address. Nothing is sent.
+fn route_mtu(address: SocketAddr) -> std::io::Result<u32> {
+    let socket = UdpSocket::bind(any_address_like(address))?;
+    socket.connect(address)?;
+    Ok(match address {
+        SocketAddr::V4(_) => sockopt::ip_mtu(&socket)?,
+        SocketAddr::V6(_) => sockopt::ipv6_mtu(&socket)?,
+    })
 }
 
 fn loopback(mtu: u16) -> Arc<TransportConfig> {

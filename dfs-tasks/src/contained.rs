@@ -58,7 +58,7 @@ impl Reason for Died<'_> {
     }
 }
 
-fn to_error(panic: &(dyn Any + Send)) -> Error {
+pub(crate) fn to_error(panic: &(dyn Any + Send)) -> Error {
     let message = panic
         .downcast_ref::<String>()
         .map(String::as_str)

@@ -14,7 +14,7 @@
 
 pub mod activity;
 mod contained;
-mod eager;
+pub mod inline;
 mod keep;
 mod on_request;
 mod panics;
@@ -25,7 +25,6 @@ mod span;
 pub mod trace;
 
 pub use contained::{contained, tolerated};
-pub use eager::{Started, start};
 pub use keep::keep;
 pub use on_request::panic_if_requested;
 pub use panics::{recent, restore, saved, watch};

@@ -6,6 +6,7 @@
 //! file had no such block. Each such block is sent with a condition on the version of its base. If
 //! another writer has changed the block, the request fails instead of losing bytes.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use dfs_common::units::BLOCK_SIZE_BYTES;
@@ -16,15 +17,16 @@ type Given = Vec<(usize, usize)>;
 
 /// Contiguous blocks of one chunk. All are full but the last, which may be short.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlannedRun {
+pub struct PlannedRun<'a> {
     pub chunk: ChunkIndex,
     pub first: BlockIndex,
-    pub data: Vec<u8>,
+    /// The extent itself, unless it has to be completed.
+    pub data: Cow<'a, [u8]>,
     /// Blocks that the writer supplied only in part.
     pub partial: BTreeMap<BlockIndex, Given>,
 }
 
-impl PlannedRun {
+impl PlannedRun<'_> {
     pub fn blocks(&self) -> u32 {
         self.data.len().div_ceil(BLOCK_SIZE_BYTES) as u32
     }
@@ -92,10 +94,10 @@ impl PlannedRun {
         let is_last = block.0 + 1 == self.first.0 + self.blocks();
         if is_last {
             let given_end = given.iter().map(|&(_, to)| to).max().unwrap_or(0);
-            self.data.resize(start + given_end.max(base.len()), 0);
+            self.data.to_mut().resize(start + given_end.max(base.len()), 0);
         }
         let end = (start + BLOCK_SIZE_BYTES).min(self.data.len());
-        let target = &mut self.data[start..end];
+        let target = &mut self.data.to_mut()[start..end];
         let mut at = 0;
         let mut fill = |from: usize, to: usize| {
             for (i, byte) in target.iter_mut().enumerate().take(to).skip(from) {
@@ -112,9 +114,9 @@ impl PlannedRun {
 
 /// Splits extents (by file offset, not touching each other, all within one chunk) into runs of
 /// blocks.
-pub fn plan(layout: &Layout, extents: &BTreeMap<u64, Vec<u8>>) -> Vec<PlannedRun> {
+pub fn plan<'a>(layout: &Layout, extents: &'a BTreeMap<u64, Vec<u8>>) -> Vec<PlannedRun<'a>> {
     let block = BLOCK_SIZE_BYTES as u64;
-    let mut runs: Vec<PlannedRun> = Vec::new();
+    let mut runs: Vec<PlannedRun<'_>> = Vec::new();
     for (&offset, bytes) in extents {
         if bytes.is_empty() {
             continue;
@@ -130,14 +132,19 @@ pub fn plan(layout: &Layout, extents: &BTreeMap<u64, Vec<u8>>) -> Vec<PlannedRun
             runs.push(PlannedRun {
                 chunk,
                 first,
-                data: Vec::with_capacity(bytes.len() + BLOCK_SIZE_BYTES),
+                data: Cow::Borrowed(&[]),
                 partial: BTreeMap::new(),
             });
         }
         let Some(run) = runs.last_mut() else { continue };
         let base = u64::from(run.first.0) * block;
-        run.data.resize((start - base) as usize, 0);
-        run.data.extend_from_slice(bytes);
+        if start == base {
+            run.data = Cow::Borrowed(bytes);
+        } else {
+            let data = run.data.to_mut();
+            data.resize((start - base) as usize, 0);
+            data.extend_from_slice(bytes);
+        }
         for index in [first.0, ((end - 1) / block) as u32] {
             let block_start = u64::from(index) * block;
             let from = start.max(block_start) - block_start;

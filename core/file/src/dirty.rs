@@ -9,6 +9,7 @@
 //! with the newer bytes on top.
 
 use std::collections::BTreeMap;
+use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use dfs_common::units::MAX_IO_SIZE_BYTES;
@@ -194,15 +195,25 @@ impl DirtyBuffer {
     /// Slabs that may be sent now, because no older copy is in flight and they are full, at least
     /// `age_ms` old, or have a write up to `up_to`.
     pub fn ready(&self, now_ms: u64, age_ms: u64, up_to: WriteNumber) -> Vec<SlabIndex> {
+        self.ready_within(.., (now_ms, age_ms), up_to)
+    }
+
+    /// Those of them within a range.
+    pub fn ready_within(
+        &self,
+        slabs: impl RangeBounds<SlabIndex>,
+        (now_ms, age_ms): (u64, u64),
+        up_to: WriteNumber,
+    ) -> Vec<SlabIndex> {
         self.waiting
-            .iter()
-            .filter(|(index, _)| !self.flying.contains_key(index))
+            .range(slabs)
             .filter(|(_, slab)| {
                 slab.size_bytes as u64 == self.slab_size_bytes
                     || slab.first_write <= up_to
                     || now_ms.saturating_sub(slab.since_ms) >= age_ms
             })
             .map(|(&index, _)| index)
+            .filter(|index| !self.flying.contains_key(index))
             .collect()
     }
 

@@ -59,13 +59,17 @@ impl Kept {
             self.uncommitted_end = self.uncommitted_end.max(entry.end);
             self.uncommitted_bytes += size;
         }
+        // Nothing else can have become useless while no bytes are dropped.
+        let is_needed = room.is_some() && entry.slab.is_some() && (entry.lacks.commit || entry.lacks.sync);
         self.entries.push_back(Held { entry, room });
         let mut oldest = 0;
         while self.bytes > MAX_KEPT_BYTES && oldest < self.entries.len() {
             gaps.extend(self.drop_bytes(oldest));
             oldest += 1;
         }
-        self.sweep();
+        if !is_needed || oldest > 0 {
+            self.sweep();
+        }
         gaps
     }
 

@@ -8,6 +8,7 @@
 //! Invariant: if a page is known here, the kernel's copy has this content, apart from what programs
 //! have changed through mappings and the kernel has not written back.
 
+use std::collections::VecDeque;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,6 +22,12 @@ const PAGE_SIZE_BYTES: usize = 4096;
 
 /// Pages remembered, 32 MiB.
 const PAGES: NonZeroUsize = NonZeroUsize::new(8_192).unwrap();
+
+/// Pages are slices of a read or write of this size, which saves copying it.
+const SHARED_MIN_BYTES: usize = 512 << 10;
+
+/// Bound on such buffers. When they are used whole, their pages are forgotten before it is reached.
+const SHARED_MAX_BYTES: usize = (PAGES.get() + 512) * PAGE_SIZE_BYTES;
 
 /// What has happened to a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +43,7 @@ const ALWAYS_COMPARED: u64 = u64::MAX;
 
 struct Page {
     /// Shorter than a page at the end of the file.
-    content: Box<[u8]>,
+    content: Bytes,
     /// Nothing later is part of the content.
     as_of: History,
     since: Ticket,
@@ -46,6 +53,8 @@ struct Page {
 #[expect(missing_debug_implementations, reason = "plaintext of files must not reach a log")]
 pub struct KernelPages {
     pages: Mutex<LruCache<(InodeId, u64), Page>>,
+    /// The buffers that pages may be slices of, oldest first, each with its inode and offset.
+    shared: Mutex<VecDeque<(InodeId, u64, Bytes)>>,
     /// Counts reads and writes.
     tickets: AtomicU64,
 }
@@ -58,6 +67,7 @@ impl Default for KernelPages {
     fn default() -> Self {
         Self {
             pages: Mutex::new(LruCache::new(PAGES)),
+            shared: Mutex::default(),
             tickets: AtomicU64::new(0),
         }
     }
@@ -78,9 +88,13 @@ fn pages_of(offset: u64, length: usize) -> impl Iterator<Item = (u64, Range<usiz
     })
 }
 
-/// A slice of the bytes would keep all of them in memory.
-fn copy(page: &[u8]) -> Box<[u8]> {
-    page.into()
+/// A slice keeps all of the bytes in memory, so only those that `share` tracks may be sliced.
+fn content_of(bytes: &Bytes, part: Range<usize>) -> Bytes {
+    if bytes.len() >= SHARED_MIN_BYTES {
+        bytes.slice(part)
+    } else {
+        Bytes::copy_from_slice(&bytes[part])
+    }
 }
 
 /// Adds a range, which begins where the last one ends or later.
@@ -115,9 +129,34 @@ impl KernelPages {
             if pages.peek(&(inode, number)).is_some_and(|known| known.since > began) {
                 continue;
             }
-            let content = copy(&bytes[part]);
+            let content = content_of(bytes, part);
             let since = began;
             pages.put((inode, number), Page { content, as_of, since });
+        }
+        self.share(&mut pages, (inode, offset, bytes));
+    }
+
+    /// Notes that pages may be slices of these bytes. Pages that have outlived the rest of an old
+    /// buffer become copies.
+    fn share(&self, pages: &mut LruCache<(InodeId, u64), Page>, (inode, offset, bytes): (InodeId, u64, &Bytes)) {
+        if bytes.len() < SHARED_MIN_BYTES {
+            return;
+        }
+        let mut shared = self.shared.lock();
+        shared.push_back((inode, offset, bytes.clone()));
+        while shared.iter().map(|(.., bytes)| bytes.len()).sum::<usize>() > SHARED_MAX_BYTES
+            && let Some((inode, offset, old)) = shared.pop_front()
+        {
+            if old.is_unique() {
+                continue;
+            }
+            for (number, _) in pages_of(offset, old.len()) {
+                if let Some(page) = pages.peek_mut(&(inode, number))
+                    && old.as_ptr_range().contains(&page.content.as_ptr())
+                {
+                    page.content = Bytes::copy_from_slice(&page.content);
+                }
+            }
         }
     }
 
@@ -126,7 +165,7 @@ impl KernelPages {
         let since = self.ticket();
         let mut pages = self.pages.lock();
         for (number, part) in pages_of(offset, bytes.len()) {
-            let content = copy(&bytes[part]);
+            let content = content_of(bytes, part);
             if content.len() == PAGE_SIZE_BYTES {
                 pages.put((inode, number), Page { content, as_of, since });
             } else if let Some(known) = pages.get_mut(&(inode, number)) {
@@ -135,6 +174,7 @@ impl KernelPages {
                 known.since = since;
             }
         }
+        self.share(&mut pages, (inode, offset, bytes));
     }
 
     /// The kernel writes back these bytes because a program has changed some of them through a
@@ -151,7 +191,7 @@ impl KernelPages {
         let mut changed = Vec::new();
         let mut pages = self.pages.lock();
         for (number, part) in pages_of(offset, bytes.len()) {
-            let content = copy(&bytes[part.clone()]);
+            let content = Bytes::copy_from_slice(&bytes[part.clone()]);
             let known = pages.get_mut(&(inode, number));
             let Some(known) = known.filter(|known| known.as_of.lost == now.lost) else {
                 add(&mut changed, part);
@@ -192,7 +232,7 @@ impl KernelPages {
         let zero = |number: u64, page: &mut Page| {
             let within = |at: u64| at.saturating_sub(number * PAGE).min(page.content.len() as u64) as usize;
             let part = within(range.start)..within(range.end);
-            page.content[part].fill(0);
+            page.patch(part.start, &vec![0; part.len()]);
         };
         let mut pages = self.pages.lock();
         if numbers.end.saturating_sub(numbers.start) > pages.len() as u64 {

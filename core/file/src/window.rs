@@ -1,8 +1,7 @@
 //! Decides when to read ahead, and how far.
 //!
-//! Invariant: a handle that reads at random never fetches a byte that it did not ask for (except to
-//! complete blocks). A handle that reads sequentially has a window ahead of it that doubles with
-//! every step.
+//! Invariant: a handle that reads at random has no window. One that reads sequentially has a window
+//! ahead of it that doubles with every step.
 
 use std::ops::Range;
 

@@ -80,7 +80,10 @@ impl FileCore {
 
     /// Takes what was written to that slab in the meantime, if it is due.
     pub fn take_again(&mut self, index: SlabIndex, now_ms: u64) -> Option<Arc<Slab>> {
-        let is_due = self.ready(now_ms, FLUSH_AGE_MS).contains(&index);
+        let is_due = !self
+            .dirty
+            .ready_within(index..=index, (now_ms, FLUSH_AGE_MS), self.drain_to)
+            .is_empty();
         is_due.then(|| self.dirty.take(index))?
     }
 

@@ -6,6 +6,7 @@
 //!   requests have cost about as much. So guessing at most doubles the cost.
 
 mod listed;
+mod scan;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ use lru::LruCache;
 use crate::cache::{DirectoryLease, NamespaceCache};
 use crate::listings::Page;
 use listed::Listed;
+use scan::Scan;
 
 /// Names of all directories: some 30 MiB. `rm -r` reads up to 100,000 before it visits them.
 const NAMES_KEPT: usize = 1 << 18;
@@ -116,6 +118,7 @@ pub struct Prefetcher {
     names: usize,
     /// A change of attributes names only an inode, but files are held by their names.
     places: LruCache<InodeId, (InodeId, ValidName)>,
+    scan: Scan,
 }
 
 impl Default for Prefetcher {
@@ -124,6 +127,7 @@ impl Default for Prefetcher {
             directories: LruCache::new(DIRECTORIES),
             names: 0,
             places: LruCache::new(PLACES),
+            scan: Scan::default(),
         }
     }
 }
@@ -189,6 +193,18 @@ impl Prefetcher {
         if attributes.kind != FileKind::Directory {
             self.places.put(attributes.inode, (directory, name.clone()));
         }
+    }
+
+    /// A program begins to read this file. Returns the files that it will probably read next, if it
+    /// is time to fetch more of them.
+    pub fn read_after(&mut self, file: InodeId) -> Vec<InodeId> {
+        let Some(&(directory, _)) = self.places.peek(&file) else {
+            return Vec::new();
+        };
+        let Some(known) = self.directories.peek(&directory) else {
+            return Vec::new();
+        };
+        self.scan.read((directory, &known.listed), file)
     }
 
     /// A program looks up a name that is not cached. Returns a question to send along.

@@ -8,7 +8,7 @@ use dfs_common::{CutEpoch, Epoch, Error, Level, SessionId};
 
 use super::pending::ChunkQueue;
 use super::refusal::{Position, Refusal};
-use super::state::{MAX_PENDING, MAX_PENDING_BYTES, MAX_PENDING_PER_CHUNK, ReplicaCore, Role};
+use super::state::{MAX_PENDING, MAX_PENDING_BYTES, ReplicaCore, Role};
 use super::types::{Now, Sender, StoreView};
 
 impl ReplicaCore {
@@ -189,7 +189,7 @@ impl ReplicaCore {
     }
 
     fn check_bounds(&self, request: &MutateRequest, payload: &Bytes, queue: &ChunkQueue) -> Result<(), Refusal> {
-        if queue.entries.len() >= MAX_PENDING_PER_CHUNK
+        if queue.is_full()
             || self.pending_count >= MAX_PENDING
             || self.pending_bytes + payload.len() > MAX_PENDING_BYTES
         {

@@ -92,6 +92,8 @@ pub struct Message {
     /// Time after which a message without an answer counts as failed.
     pub within_ms: u64,
     pub then: Then,
+    /// No acknowledgement depends on it, so it may wait a moment for others to the same member.
+    pub is_background: bool,
 }
 
 impl Message {
@@ -100,6 +102,7 @@ impl Message {
             to,
             payload: Bytes::new(),
             after_ms: 0,
+            is_background: false,
             within_ms: within_ms(&request),
             request,
             then,

@@ -86,6 +86,11 @@ impl Member {
     }
 
     #[must_use]
+    pub fn is_quiet(&self) -> bool {
+        self.core.is_quiet()
+    }
+
+    #[must_use]
     pub fn is_idle(&self) -> bool {
         self.core.is_idle()
     }

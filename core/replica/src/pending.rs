@@ -11,6 +11,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::{MutateRequest, Mutation};
 use dfs_common::{BlockIndex, ChunkId, ChunkVersion, CutEpoch, Error, Generation, HybridClock, Level, RequestId};
 
+use super::state::{MAX_PENDING_PER_CHUNK, MAX_UNSTABLE_PER_CHUNK};
 use super::types::{ReadAsk, StoreView, Ticket, WaiterId};
 
 /// Bound on retries of one request that wait at the same time. Beyond it the oldest is dropped,
@@ -255,5 +256,12 @@ impl ChunkQueue {
         self.entries
             .iter()
             .any(|entry| matches!(entry.local, Local::Applying(_)))
+    }
+
+    /// Whether the head has to refuse further mutations for now.
+    pub(super) fn is_full(&self) -> bool {
+        let is_acknowledged = |entry: &&Entry| entry.has(entry.request.level.max(Level::Quorum));
+        let unacknowledged = self.entries.iter().skip_while(is_acknowledged);
+        self.entries.len() >= MAX_UNSTABLE_PER_CHUNK || unacknowledged.count() >= MAX_PENDING_PER_CHUNK
     }
 }

@@ -15,9 +15,9 @@ use dfs_common::wire::storage::{MutateRequest, Mutation, StorageResponse};
 use dfs_common::wire::warrant::Warrant;
 use dfs_common::{ChunkId, ChunkIndex, CutEpoch, DataId, Epoch, Error, Level, RequestId, SessionId, VolumeId};
 
-use super::pending::Waiter;
+use super::pending::{ChunkQueue, Waiter};
 use super::refusal::Refusal;
-use super::state::{MAX_PENDING_PER_CHUNK, RangeJob, ReplicaCore};
+use super::state::{RangeJob, ReplicaCore};
 use super::types::{Answer, Now, RunsQuery, StoreView, WaiterId};
 
 /// Maximum number of removals of one range in flight: enough to keep the chain busy without filling
@@ -95,11 +95,7 @@ impl ReplicaCore {
             if !self.is_removed_by(cut, chunk, store) {
                 continue;
             }
-            if self
-                .queues
-                .get(&chunk)
-                .is_some_and(|queue| queue.entries.len() >= MAX_PENDING_PER_CHUNK)
-            {
+            if self.queues.get(&chunk).is_some_and(ChunkQueue::is_full) {
                 if let Some(range) = self.ranges.remove(&job) {
                     self.refuse(range.waiter, Refusal::ChunkBusy(chunk));
                 }

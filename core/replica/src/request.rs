@@ -42,6 +42,7 @@ pub const fn target(request: &StorageRequest) -> Option<(ChainId, Epoch)> {
         | StorageRequest::SnapshotSpace
         | StorageRequest::Recheck { .. }
         | StorageRequest::Written(_)
+        | StorageRequest::Writes(_)
         | StorageRequest::NodeStatus => None,
     }
 }
@@ -189,6 +190,7 @@ impl NeighbourRequest {
             | StorageRequest::SnapshotSpace
             | StorageRequest::Recheck { .. }
             | StorageRequest::Written(_)
+            | StorageRequest::Writes(_)
             | StorageRequest::NodeStatus => return None,
         })
     }

@@ -14,7 +14,7 @@ use super::state::{Purpose, ReplicaCore, Role};
 use super::types::{Answer, Now, Sender, StoreView, Ticket};
 
 /// Number of stable mutations after which a notification is sent at once. Well below
-/// [`super::MAX_PENDING_PER_CHUNK`], at which the predecessor accepts no more.
+/// [`super::MAX_UNSTABLE_PER_CHUNK`], at which the predecessor accepts no more.
 const REPORT_AFTER: usize = 16;
 
 /// Maximum number of chunks in one message. Each takes 40 bytes.

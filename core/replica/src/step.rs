@@ -98,12 +98,17 @@ impl ReplicaCore {
     /// Whether a `Tick` would have anything to do.
     #[must_use]
     pub fn wants_tick(&self) -> bool {
-        !self.early.is_empty()
-            || !self.reads.is_empty()
-            || !self.unreported.chunks.is_empty()
-            || self.session.is_some()
-            || self.may_begin_rest()
-            || self.forgets()
+        self.has_timers() || self.may_begin_rest() || self.forgets()
+    }
+
+    fn has_timers(&self) -> bool {
+        !self.early.is_empty() || !self.reads.is_empty() || !self.unreported.chunks.is_empty() || self.session.is_some()
+    }
+
+    /// Whether ticks may be rare until the next request or configuration.
+    #[must_use]
+    pub fn is_quiet(&self) -> bool {
+        self.is_idle() && !self.has_timers() && self.unreported.in_flight.is_none()
     }
 
     fn neighbour(&mut self, now: Now, sender: Sender, request: NeighbourRequest, store: &dyn StoreView) {

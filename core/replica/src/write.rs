@@ -61,6 +61,7 @@ impl ReplicaCore {
         if let Err(error) = admitted {
             return self.refuse(waiter, error);
         }
+        let epoch = self.epoch();
         if let Some(entry) = self
             .queues
             .get_mut(&request.chunk)
@@ -69,6 +70,8 @@ impl ReplicaCore {
             if let Some(error) = entry.blocked.clone() {
                 return self.refuse(waiter, error);
             }
+            // This member may have got it without the flag, before it became the head.
+            entry.request.sync |= request.sync && entry.version.epoch < epoch;
             entry.join(Waiter::Client(waiter));
             return self.answer_ready(now, request.chunk);
         }
@@ -208,12 +211,23 @@ impl ReplicaCore {
             return;
         }
         let ticket = self.ticket(Purpose::Forward(chunk, version));
+        let is_past_quorum = matches!(
+            self.role,
+            Role::Serving {
+                predecessor: Some(_),
+                successor: Successor::Serving(_)
+            }
+        );
         let Some(entry) = self.queues.get_mut(&chunk).and_then(|queue| queue.by_version(version)) else {
             return;
         };
         entry.downstream = Downstream::Sent { ticket, attempt };
         let mut request = entry.request.clone();
         request.epoch = epoch;
+        // Only the first two members count below ALL, also for a sync.
+        let is_uncounted = is_past_quorum && request.level != Level::All && !entry.everywhere;
+        request.sync &= !is_uncounted;
+        let is_background = is_uncounted && matches!(request.mutation, Mutation::Write { .. });
         let after_ms = match attempt {
             0 => 0,
             _ => FORWARD_RETRIES.after_ms(attempt),
@@ -233,6 +247,7 @@ impl ReplicaCore {
         self.effects.push(Effect::Send(Message {
             payload: entry.payload.clone(),
             after_ms,
+            is_background,
             ..Message::new(to, forward, Then::Forwarded(ticket))
         }));
     }
@@ -440,10 +455,11 @@ impl ReplicaCore {
     /// Answers the waiters of all mutations that enough members have: clients at the head, the
     /// predecessor elsewhere.
     pub(super) fn answer_ready(&mut self, now: Now, chunk: ChunkId) {
+        let epoch = self.epoch();
         let Some(queue) = self.queues.get_mut(&chunk) else {
             return;
         };
-        let mut ready = Vec::new();
+        let (mut ready, mut unsynced) = (Vec::new(), Vec::new());
         for entry in &mut queue.entries {
             let (level, version, stable) = (entry.request.level, entry.version, entry.is_done());
             let client = entry.has(level);
@@ -451,8 +467,14 @@ impl ReplicaCore {
             // it.
             let near = level != Level::All && !entry.everywhere;
             let predecessor = stable || (near && entry.has(Level::One));
+            // A member that did not count in an earlier epoch has it without a sync.
+            let lacks_sync = entry.request.sync && version.epoch < epoch && !planted::is(Bug::PromotedUnsynced);
             let mut early = false;
             entry.waiters.retain(|waiter| match waiter {
+                Waiter::Client(waiter) if client && lacks_sync => {
+                    unsynced.push((*waiter, level, version));
+                    false
+                }
                 Waiter::Client(_) if client => {
                     ready.push((*waiter, level, version, stable));
                     false
@@ -465,6 +487,9 @@ impl ReplicaCore {
                 _ => true,
             });
             entry.answered_early |= early;
+        }
+        for (waiter, level, version) in unsynced {
+            self.start_sync(waiter, StorageResponse::Mutated { version }, level);
         }
         for (waiter, level, version, stable) in ready {
             match waiter {

@@ -47,7 +47,7 @@ pub(crate) fn serve(arguments: &GatewayArgs, tracing: &TraceArgs) -> Outcome {
         let address = listener.local_addr()?;
         let name = format!("{}/{address}", mounting::host_name());
         metrics::begin_tracing(tracing, "gateway", &name);
-        lateness::watch(lateness::MOUNT_PAUSE);
+        lateness::watch();
         let (descriptors, stop) = (runtime::raise_descriptors(), server::on_signal()?);
         let edge = stop.run_until_cancelled(connect(loaded.clone(), address)).await;
         let edge = edge.context("stopped before the cluster has answered")??;

@@ -241,7 +241,7 @@ fn serve(loaded: &Loaded, settings: &Settings, token: Option<&str>, arguments: &
     let cache = open_cache(&settings.near)?;
     let runtime = runtime::runtime()?;
     runtime.block_on(async {
-        lateness::watch(lateness::MOUNT_PAUSE);
+        lateness::watch();
         let descriptors = runtime::raise_descriptors();
         let shutdown = serve::on_signal()?;
         let connected = shutdown.run_until_cancelled(connect(loaded, settings, token)).await;

@@ -5,22 +5,19 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-/// Interval between checks in a server.
-pub(crate) const SERVER_PAUSE: Duration = Duration::from_millis(50);
-
-/// The same in a mount. Its leases last a second, and one machine may have hundreds of idle mounts.
-pub(crate) const MOUNT_PAUSE: Duration = Duration::from_millis(300);
+/// Interval between checks. Each one wakes an idle process.
+const PAUSE: Duration = Duration::from_millis(250);
 
 /// A delay of this length is logged: leases and elections take only a few times as long.
 const LATE: Duration = Duration::from_millis(200);
 
-/// Checks until the runtime ends. Up to `pause` of a delay may go unnoticed.
-pub(crate) fn watch(pause: Duration) {
+/// Checks until the runtime ends. Up to [`PAUSE`] of a delay may go unnoticed.
+pub(crate) fn watch() {
     tokio::spawn(async move {
         loop {
             let before = Instant::now();
-            sleep(pause).await;
-            let late = before.elapsed().saturating_sub(pause);
+            sleep(PAUSE).await;
+            let late = before.elapsed().saturating_sub(PAUSE);
             if late >= LATE {
                 tracing::warn!(
                     late_ms = late.as_millis() as u64,

@@ -49,7 +49,7 @@ pub(crate) fn meta(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     };
     let address = arguments.metrics.or(node.metrics);
     let ended = runtime::block_on(async {
-        lateness::watch(lateness::SERVER_PAUSE);
+        lateness::watch();
         let descriptors = runtime::raise_descriptors();
         let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
         let data = options.data.clone();
@@ -101,7 +101,7 @@ pub(crate) fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     let node = config::node_of(&loaded)?;
     let ended_for_good = CancellationToken::new();
     let ended = runtime::block_on(async {
-        lateness::watch(lateness::SERVER_PAUSE);
+        lateness::watch();
         let descriptors = runtime::raise_descriptors();
         let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
         if !rest(&shutdown).await || !wait_for_room(&node.data, &shutdown).await {
@@ -145,7 +145,7 @@ pub(crate) fn storage(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
     };
     let address = arguments.metrics.or(node.metrics);
     let ended = runtime::block_on(async {
-        lateness::watch(lateness::SERVER_PAUSE);
+        lateness::watch();
         let descriptors = runtime::raise_descriptors();
         let shutdown = until_stopped(&loaded, arguments, &ended_for_good)?;
         let (condemned, may_start_again) = (options.condemned.clone(), options.ends_on_fault);

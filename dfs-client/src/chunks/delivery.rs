@@ -25,7 +25,7 @@ use crate::routing::epoch_changed;
 pub(super) const ATTEMPT: Duration = Duration::from_secs(4);
 
 /// A read that takes longer is sent to another member too. The first answer counts.
-const HEDGE: Duration = Duration::from_millis(250);
+pub(super) const HEDGE: Duration = Duration::from_millis(250);
 
 /// The shortest interval between two checks of a chain that cannot take a write now.
 const REPAIR_POLL: Duration = Duration::from_millis(200);

@@ -2,9 +2,10 @@
 //!
 //! Invariant: a cached piece is used only if its chunk still has that version. One small read asks
 //! for the version. The answer stays true while a lease keeps other mounts from writing and this
-//! one changes nothing. The file's attributes would not do: a writer can die before it reports.
+//! one does not write. The file's attributes would not do: a writer can die before it reports.
 
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES};
+use dfs_common::wire::namespace::Attributes;
 use dfs_common::wire::storage::BlockRun;
 use dfs_common::{BlockIndex, ChainId, ChunkId, Result};
 use dfs_metrics::Count;
@@ -21,10 +22,17 @@ const PIECE_BLOCKS: u32 = (MAX_IO_SIZE_BYTES / BLOCK_SIZE_BYTES) as u32;
 
 impl Mount {
     /// `None`: the file may change unnoticed.
-    fn calm(&self, file: &FileState) -> Option<Calm> {
-        let calm = (self.session.recalls(), self.chunks.changes()?);
-        let is_leased = !self.session.holds(file.inode) && self.session.vouches(file.inner.lock().attributes());
-        is_leased.then_some(calm)
+    pub(super) fn calm(&self, file: &FileState) -> Option<Calm> {
+        self.calm_of(file.inner.lock().attributes())
+    }
+
+    pub(super) fn calm_of(&self, attributes: &Attributes) -> Option<Calm> {
+        let calm = Calm {
+            recalls: self.session.recalls(),
+            own_changes: self.chunks.changes(attributes.file.as_ref()?.data)?,
+            change: attributes.change,
+        };
+        (!self.session.holds(attributes.inode) && self.session.vouches(attributes)).then_some(calm)
     }
 
     async fn read_noting(

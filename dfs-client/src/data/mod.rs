@@ -11,6 +11,7 @@ pub(crate) mod holes;
 pub(crate) mod layers;
 mod lease;
 pub(crate) mod looking;
+mod prefetch;
 mod punch;
 pub(crate) mod reader;
 pub(crate) mod rewrite;

@@ -1,7 +1,7 @@
 //! Reads and read-ahead. Blocks come from any serving replica and are decrypted here, and dirty
 //! bytes are laid over them.
 //!
-//! Only read-ahead is kept, for at most [`SEGMENT_AGE`]. It is invalid after any write or
+//! A handle's read-ahead is kept for at most [`SEGMENT_AGE`]. It is invalid after any write or
 //! truncation by this mount, and as soon as attributes show a change by another mount.
 //!
 //! Invariant: a read that begins after the file was opened again returns nothing that was fetched
@@ -164,6 +164,10 @@ impl Mount {
         let file = &handle.file;
         let wanted = self.look_ahead(handle, offset, size, length, moment.generation);
         let Some(wanted) = wanted else {
+            if let Some(bytes) = self.prefetched(file, (offset, size), length, deadline).await {
+                Count::ReadAheadHits.add(1);
+                return Ok(bytes);
+            }
             Count::ReadAheadMisses.add(1);
             return self.fetch(file, offset, size, deadline).await.map(Bytes::from);
         };
@@ -269,7 +273,7 @@ impl Mount {
     }
 
     /// The bytes of a range as the chains have them, with zeros in holes.
-    async fn fetch(
+    pub(super) async fn fetch(
         self: &Arc<Self>,
         file: &Arc<FileState>,
         offset: u64,

@@ -209,7 +209,7 @@ impl Mount {
 
     /// Sends again what is missing of a run. Returns `false` if another mount wrote to one of the
     /// blocks in the meantime.
-    async fn replay_run(&self, replay: &Replay<'_>, run: &mut PlannedRun) -> Result<bool> {
+    async fn replay_run(&self, replay: &Replay<'_>, run: &mut PlannedRun<'_>) -> Result<bool> {
         let &Replay {
             file,
             chain,

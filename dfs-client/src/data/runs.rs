@@ -12,11 +12,10 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkIndex, ChunkVersion, CutEpoc
 use dfs_file::acknowledged::{Base, Tail, Written, WrittenRun};
 use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::dirty::Slab;
-use dfs_tasks::trace;
-use tokio::task::JoinSet;
+use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use super::waiting::{join_all, timeout};
+use super::waiting::timeout;
 use crate::chunks::{Durability, Written as Placed};
 use crate::mount::Mount;
 use crate::mount::reason::Reason;
@@ -49,24 +48,9 @@ impl Mount {
         let _room = timeout(deadline, self.in_flight.acquire_many(permits), no_room).await?;
         self.session.leased(deadline).await?;
         self.check_session(file)?;
-        let mut runs = plan(&file.layout, &slab.extents);
-        if runs.len() == 1 {
-            return match runs.pop() {
-                Some(run) => self
-                    .write_run(file, (slab, run), durability, deadline)
-                    .await
-                    .map(|written| vec![written]),
-                None => Ok(Vec::new()),
-            };
-        }
-        let mut tasks = JoinSet::new();
-        for run in runs {
-            let (mount, file, slab) = (Arc::clone(self), Arc::clone(file), Arc::clone(slab));
-            tasks.spawn(trace::follow(async move {
-                mount.write_run(&file, (&slab, run), durability, deadline).await
-            }));
-        }
-        join_all(tasks).await
+        let runs = plan(&file.layout, &slab.extents).into_iter();
+        let writes = runs.map(|run| Box::pin(self.write_run(file, (slab, run), durability, deadline)));
+        join_all(writes).await.into_iter().collect()
     }
 
     /// Writes one run of blocks: merges the bases of partially written blocks, seals the run and
@@ -74,7 +58,7 @@ impl Mount {
     async fn write_run(
         &self,
         file: &FileState,
-        (slab, mut run): (&Slab, PlannedRun),
+        (slab, mut run): (&Slab, PlannedRun<'_>),
         durability: Durability,
         deadline: Instant,
     ) -> Result<Written> {
@@ -178,7 +162,13 @@ impl Mount {
 
     /// Another mount has cut the file. If this run extends it, that may have been to keep the run
     /// out, so it must be checked again.
-    async fn learn_of_cut(&self, file: &FileState, run: &PlannedRun, error: Error, deadline: Instant) -> Result<()> {
+    async fn learn_of_cut(
+        &self,
+        file: &FileState,
+        run: &PlannedRun<'_>,
+        error: Error,
+        deadline: Instant,
+    ) -> Result<()> {
         let end = file.layout.block_start(run.chunk, run.first) + run.data.len() as u64;
         if file.inner.lock().is_within_right(end) {
             self.refresh(file, deadline).await
@@ -193,7 +183,7 @@ impl Mount {
         &self,
         file: &FileState,
         chain: ChainId,
-        run: &mut PlannedRun,
+        run: &mut PlannedRun<'_>,
         (from, layers): (BaseFrom, &Layers),
         deadline: Instant,
     ) -> Result<(Vec<BlockCondition>, Vec<Vec<u8>>)> {
@@ -250,7 +240,7 @@ impl Mount {
         &self,
         file: &FileState,
         chain: ChainId,
-        run: &PlannedRun,
+        run: &PlannedRun<'_>,
         (conditions, cut): (Vec<BlockCondition>, CutEpoch),
         durability: Durability,
         deadline: Instant,
@@ -314,7 +304,7 @@ impl Mount {
 }
 
 /// Remembers a short last block as the base of the next append.
-fn note_tail(file: &FileState, run: &PlannedRun, version: ChunkVersion) {
+fn note_tail(file: &FileState, run: &PlannedRun<'_>, version: ChunkVersion) {
     let last = BlockIndex(run.first.0 + run.blocks().saturating_sub(1));
     let content = run.block(last);
     let short = content.len() < BLOCK_SIZE_BYTES;

@@ -21,7 +21,7 @@ use dfs_file::state::{FileCore, Streak};
 use dfs_file::write_state::Need;
 use dfs_file::writes::Buffered;
 use dfs_net::BoxFuture;
-use dfs_tasks::{contained, trace};
+use dfs_tasks::{contained, inline, trace};
 use tokio::time::Instant;
 
 use super::waiting::{LOOK_EVERY, timeout};
@@ -341,7 +341,7 @@ impl Mount {
         durability: Durability,
     ) {
         let (mount, file) = (Arc::clone(self), Arc::clone(file));
-        tokio::spawn(trace::follow(async move {
+        inline::spawn(trace::follow(async move {
             mount.dispatch(&file, index, slab, durability).await;
         }));
     }

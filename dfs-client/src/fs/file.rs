@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use dfs_common::wire::namespace::{Attributes, Caller, NewMode, SetAttributes};
 use dfs_common::{ErrorCode, FileHandleId, InodeId, Result};
-use dfs_tasks::Started;
+use dfs_tasks::inline::{self, Started};
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use super::walk::{LastLink, UMASK, at, ends_with_slash, walk};
@@ -231,17 +231,16 @@ impl File {
         F: Future<Output = Result<Done>> + Send + 'static,
     {
         self.unread.clear();
-        self.in_progress = Some(dfs_tasks::start(work(Arc::clone(&self.handle))));
+        self.in_progress = Some(inline::start(work(Arc::clone(&self.handle))));
     }
 
     /// The outcome of the operation that is in progress, if there is one.
     fn poll_done(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Option<Done>>> {
         if let Some(Started::Waiting(task)) = &mut self.in_progress {
             let outcome = ready!(Pin::new(task).poll(context));
-            let died = |error| Err(Reason::TaskDied { whose: "a", error }.into());
-            self.in_progress = Some(Started::Done(outcome.unwrap_or_else(died)));
+            self.in_progress = Some(Started::Done(outcome));
         }
-        let Some(Started::Done(outcome)) = self.in_progress.take() else {
+        let Some(outcome) = self.in_progress.take().and_then(Started::done).map(Result::flatten) else {
             return Poll::Ready(Ok(None));
         };
         if let Ok(Done::Moved(position)) = outcome {

@@ -11,8 +11,15 @@ use crate::disk_cache::DiskCache;
 
 const VERSIONS_KEPT: NonZeroUsize = NonZeroUsize::new(65_536).unwrap();
 
-/// Counts the recalls of this mount's leases, and its own changes of data.
-pub(crate) type Calm = (u64, u64);
+/// While this stays the same and the file is leased, its data does not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Calm {
+    /// Of any lease of this mount.
+    pub(crate) recalls: u64,
+    pub(crate) own_changes: u64,
+    /// From the file's attributes.
+    pub(crate) change: u64,
+}
 
 pub(crate) struct Cached {
     pub(crate) disk: Arc<DiskCache>,

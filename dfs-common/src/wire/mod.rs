@@ -11,6 +11,7 @@ mod attributes;
 pub mod audit;
 mod awaited;
 pub mod backup;
+pub mod batch;
 pub mod byzantine;
 pub mod callback;
 mod change;
@@ -54,7 +55,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 34;
+pub const PROTOCOL_VERSION: u32 = 35;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";

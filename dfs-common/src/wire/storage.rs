@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::batch::{BatchedWrite, WriteAnswer};
 use super::snapshots::{SnapshotSpace, WrittenQuery};
 use super::warrant::{Deed, Warrant};
 use crate::access::Capability;
@@ -17,6 +18,9 @@ use crate::time::Timestamp;
 use crate::units::MAX_CHUNK_BLOCKS;
 use crate::version::{ChunkVector, ChunkVersion, HybridClock};
 use crate::volume::VolumeId;
+
+/// Capabilities in one [`StorageRequest::Present`].
+pub const PRESENTED_MAX: usize = 64;
 
 /// What a mutation does to its chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -257,6 +261,8 @@ pub enum StorageRequest {
         chain: ChainId,
         chunk: ChunkId,
     },
+    /// From a client or a predecessor.
+    Writes(Vec<BatchedWrite>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -499,6 +505,8 @@ pub enum StorageResponse {
         next: Option<ChunkId>,
     },
     Rechecking,
+    /// One for each write, in order.
+    Writes(Vec<Result<WriteAnswer, Error>>),
 }
 
 /// Progress and findings of a node's scrub.

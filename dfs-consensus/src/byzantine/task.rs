@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use dfs_bft::{Block, Effect, Group, Head, Member, Now, Record, Replica, Resumed};
 use dfs_common::wire::byzantine::QUORUM;
 use dfs_net::{BootInstant, CancellationToken, wall_clock};
+use dfs_tasks::inline::blocking;
 use tokio::sync::{mpsc, watch};
 
 use super::event::{Event, Reply};
@@ -18,7 +19,6 @@ use super::transfer::Transfer;
 use crate::clocks::Reading;
 use crate::engine::Leadership;
 use crate::error::ConsensusError;
-use crate::machine::blocking;
 use crate::options::RaftOptions;
 
 const BUSY_TICK: Duration = Duration::from_millis(5);

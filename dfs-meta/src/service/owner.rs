@@ -136,6 +136,7 @@ impl Task for Owner {
         let mut term: Option<Term> = None;
         loop {
             let mut asked = None;
+            let should_lead = term.is_some() || leadership.borrow().is_self;
             let proposal = async {
                 match term.as_mut().and_then(|term| term.proposing.as_mut()) {
                     Some(proposal) => proposal.await,
@@ -165,7 +166,7 @@ impl Task for Owner {
                     // The new table is read below.
                     routing.mark_unchanged();
                 }
-                _ = tick.tick() => {
+                _ = tick.tick(), if should_lead => {
                     if let Some(term) = &mut term {
                         let table = Arc::clone(&shared.routing.borrow());
                         term.leader.tick(shared.clock.now(), &table);

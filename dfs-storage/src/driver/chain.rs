@@ -98,6 +98,10 @@ impl<C> Chain<C> {
         self.inner.lock().member.is_pending(chunk)
     }
 
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.inner.lock().member.is_quiet()
+    }
+
     pub fn is_idle(&self) -> bool {
         self.inner.lock().member.is_idle()
     }

@@ -1,20 +1,19 @@
 //! Runs store work from async code.
 
 use dfs_common::{Error, Result};
-use tokio::runtime::{Handle, RuntimeFlavor};
+use dfs_tasks::inline;
 
 use crate::store::StoreError;
 
-/// Store writes up to this size run on the async worker: they take about ten microseconds.
-const INLINE_WRITE_BYTES: usize = 64 << 10;
+/// Store work up to this size runs on the async worker. A write takes about ten microseconds, and a
+/// read leaves the worker by itself if it has to wait for the disk.
+const INLINE_BYTES: usize = 64 << 10;
 
 /// Runs store work on this thread. If it is large, the runtime first moves the async worker's other
 /// tasks to another thread.
 pub(crate) fn moved<T>(size_bytes: usize, work: impl FnOnce() -> T) -> T {
-    let movable = size_bytes > INLINE_WRITE_BYTES
-        && Handle::try_current().is_ok_and(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread);
-    if movable {
-        tokio::task::block_in_place(work)
+    if size_bytes > INLINE_BYTES {
+        inline::blocking(work)
     } else {
         work()
     }

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
-use dfs_common::wire::storage::StorageRequest;
+use dfs_common::wire::storage::{PRESENTED_MAX, StorageRequest};
 use dfs_common::{
     AccessKey, Capability, ChainTableId, CutEpoch, DataId, ErrorCode, Reason, Result, SessionId, SnapshotSlot, UserId,
     VolumeId,
@@ -28,9 +28,6 @@ const SESSIONS_MAX: usize = 64;
 
 /// Users whose capabilities for reserved numbers are remembered, with up to [`SESSIONS_MAX`] each.
 const CREATORS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 12).unwrap();
-
-/// Capabilities in one request.
-const PRESENTED_MAX: usize = 64;
 
 /// Why a user's request is refused.
 #[derive(Debug, thiserror::Error)]

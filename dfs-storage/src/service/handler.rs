@@ -89,6 +89,8 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
         }
         StorageRequest::ListChunks { .. } => matches!(peer.role, Role::Client | Role::Admin | Role::Meta),
         StorageRequest::Present(_) => UserId::of(peer).is_some(),
+        // Its writes are checked one by one, and none of them is a batch.
+        StorageRequest::Writes(_) => false,
         // Every peer may ask this; neighbours use it to check that this node answers.
         StorageRequest::NodeStatus => true,
     };
@@ -336,7 +338,9 @@ async fn finish_read(
     read: Read,
     deadline: Duration,
 ) -> Result<(StorageResponse, Bytes)> {
-    let fetched = moved(usize::MAX, || node.driver.fetch(node, read))?;
+    let fetched = moved(read.ask.blocks as usize * BLOCK_SIZE_BYTES, || {
+        node.driver.fetch(node, read)
+    })?;
     node.ask_member(chain, deadline, fetched.confirmation()).await?;
     Ok(fetched.into_reply())
 }

@@ -10,6 +10,7 @@
 
 mod aside;
 mod aside_removal;
+mod batch;
 mod blocking;
 mod budget;
 mod capabilities;

@@ -14,8 +14,8 @@ use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{CertificateIssue, Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, StorageId};
-use dfs_net::BoxFuture;
 use dfs_net::group::{Hedged, Servers, hedge};
+use dfs_net::{BoxFuture, Urgency};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -27,7 +27,7 @@ pub(crate) trait Transport: Send + Sync + std::fmt::Debug {
         &'a self,
         to: NodeName,
         address: SocketAddr,
-        lane: Lane,
+        how: (Lane, Urgency),
         request: &'a StorageRequest,
         payload: &'a [Bytes],
         deadline: Duration,
@@ -166,13 +166,26 @@ impl NodeNetwork {
         payload: &[Bytes],
         deadline: Duration,
     ) -> Result<(StorageResponse, Bytes)> {
+        self.send(table, to, (lane, Urgency::Awaited), request, payload, deadline)
+            .await
+    }
+
+    pub(crate) async fn send(
+        &self,
+        table: &RoutingTable,
+        to: StorageId,
+        how: (Lane, Urgency),
+        request: &StorageRequest,
+        payload: &[Bytes],
+        deadline: Duration,
+    ) -> Result<(StorageResponse, Bytes)> {
         let Some(address) = table.address(to) else {
             return Err(NetworkError::NoAddress(to).into());
         };
         self.awaited.lock().entry(to).or_insert_with(Instant::now);
         let answer = self
             .transport
-            .storage(to.into(), address, lane, request, payload, deadline)
+            .storage(to.into(), address, how, request, payload, deadline)
             .await?;
         self.awaited.lock().remove(&to);
         Ok(answer)

@@ -11,6 +11,7 @@ use dfs_common::wire::storage::{DamageOutcome, FoundBy, StorageRequest, StorageR
 use dfs_common::{
     ChainId, ChunkId, Epoch, Error, ErrorCode, Incarnation, MemberState, Result, RoutingTable, StorageId,
 };
+use dfs_net::Urgency;
 use dfs_replica::{Answer, Input, WaiterId};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -78,6 +79,8 @@ pub(crate) struct Node {
     pub(crate) budget: Mutex<Budget>,
     /// Notified when the next heartbeat must be sent at once.
     pub(crate) beat_now: Notify,
+    /// Notified when a member may need ticks.
+    pub(crate) stirred: Notify,
     /// What is damaged on this disk.
     pub(crate) damage: DamageTable,
     pub(crate) scrub: Scrub,
@@ -110,8 +113,14 @@ impl Node {
         deadline: Duration,
         input: impl FnOnce(WaiterId) -> I,
     ) -> Result<Answer> {
-        let (caller, answer) = oneshot::channel();
+        let (caller, mut answer) = oneshot::channel();
         let _waiting = Waiting(chain, self.driver.ask(self, chain, caller, input)?);
+        if !chain.is_quiet() {
+            self.stirred.notify_one();
+        }
+        if let Ok(answer) = answer.try_recv() {
+            return answer;
+        }
         match tokio::time::timeout(deadline, answer).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(RequestError::Replaced(chain.id()).into()),
@@ -143,8 +152,20 @@ impl Node {
         payload: Bytes,
         within: Duration,
     ) -> Result<StorageResponse> {
+        self.ask_with((to, Urgency::Awaited), request, payload, within).await
+    }
+
+    pub(crate) async fn ask_with(
+        &self,
+        (to, urgency): (StorageId, Urgency),
+        request: &StorageRequest,
+        payload: Bytes,
+        within: Duration,
+    ) -> Result<StorageResponse> {
         let (table, payload) = (self.routing(), [payload]);
-        let answer = self.network.storage(&table, to, Lane::Bulk, request, &payload, within);
+        let answer = self
+            .network
+            .send(&table, to, (Lane::Bulk, urgency), request, &payload, within);
         answer.await.map(|(response, _)| response)
     }
 

@@ -9,18 +9,19 @@ use bytes::Bytes;
 use dfs_common::config::Pacing;
 use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_PAYLOAD_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::Lane;
+use dfs_common::wire::batch::Write;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{Mutation, StorageRequest, StorageResponse};
 use dfs_common::{Error, NodeName, Result, codec};
 use dfs_metrics::{CHAIN, Operation};
-use dfs_net::{Class, Endpoint, Incoming, Outgoing, Peer, Service, Weight, transfer_cost};
+use dfs_net::{Class, Endpoint, Incoming, Outgoing, Peer, Service, Urgency, Weight, transfer_cost};
 use dfs_tasks::Span;
 use parking_lot::Mutex;
 
 use super::network::{Answering, Transport};
 use super::node::Node;
-use super::{handler, metrics};
+use super::{batch, handler, metrics};
 
 /// Size allowed for an answer that lists chunks or runs of blocks.
 const LIST_BYTES: usize = 256 << 10;
@@ -30,6 +31,9 @@ const SHORT_MAX_BYTES: usize = 96 << 10;
 
 /// Estimated processor time for passing a write or a sync down its chain, apart from the bytes.
 const FORWARD_COST: Duration = Duration::from_micros(100);
+
+/// The same for each write of a batch.
+const BATCHED_COST: Duration = Duration::from_micros(40);
 
 pub(crate) struct QuicTransport {
     endpoint: Endpoint,
@@ -70,14 +74,16 @@ impl Transport for QuicTransport {
         &'a self,
         to: NodeName,
         address: SocketAddr,
-        lane: Lane,
+        how: (Lane, Urgency),
         request: &'a StorageRequest,
         payload: &'a [Bytes],
         deadline: Duration,
     ) -> Answering<'a, (StorageResponse, Bytes)> {
         Box::pin(async move {
             let peer = self.peer(to, address);
-            peer.call(lane, request, payload, deadline).await.map_err(Error::from)
+            peer.call_storage(how, request, payload, deadline)
+                .await
+                .map_err(Error::from)
         })
     }
 
@@ -162,6 +168,7 @@ impl Service for StorageService {
             StorageRequest::Mutate(request) => payload_bytes(&request.mutation),
             StorageRequest::Forward(forward) => payload_bytes(&forward.request.mutation),
             StorageRequest::InstallChunk { .. } => MAX_PAYLOAD_SIZE_BYTES,
+            StorageRequest::Writes(writes) => writes.iter().map(|write| write.payload_bytes as usize).sum(),
             _ => 0,
         };
         let bytes = payload_bytes.max(answer_bytes).min(MAX_PAYLOAD_SIZE_BYTES);
@@ -179,6 +186,19 @@ impl Service for StorageService {
             StorageRequest::Forward(forward) if !forward.request.id.is_system() => {
                 (by_size, Some(forward.request.id.session), Duration::ZERO)
             }
+            StorageRequest::Writes(writes) => match writes
+                .iter()
+                .map(|it| &it.write)
+                .min_by_key(|it| matches!(it, Write::Forward(_)))
+            {
+                Some(Write::Mutate(first)) => (
+                    by_size,
+                    Some(first.id.session),
+                    forwarding + BATCHED_COST * writes.len() as u32,
+                ),
+                Some(Write::Forward(first)) => (by_size, Some(first.request.id.session), Duration::ZERO),
+                None => (by_size, None, Duration::ZERO),
+            },
             _ => (Class::Upkeep, None, Duration::ZERO),
         };
         Weight {
@@ -195,8 +215,29 @@ impl Service for StorageService {
         self.pacing
     }
 
-    async fn call(&self, request: Incoming<StorageRequest>) -> Result<Outgoing> {
-        let header = request.request;
+    async fn call(&self, incoming: Incoming<StorageRequest>) -> Result<Outgoing> {
+        let (peer, deadline) = (incoming.peer.name, incoming.deadline);
+        let answer = |request, payload| self.answer(peer, request, payload, deadline);
+        let (response, payload) = match incoming.request {
+            StorageRequest::Writes(writes) => (batch::answer(writes, incoming.payload, answer).await?, Bytes::new()),
+            request => answer(request, incoming.payload).await?,
+        };
+        Ok(Outgoing {
+            header: codec::encode(&response)?,
+            payload: vec![payload],
+        })
+    }
+}
+
+impl StorageService {
+    /// Answers one request, and measures it.
+    async fn answer(
+        &self,
+        peer: NodeName,
+        header: StorageRequest,
+        payload: Bytes,
+        deadline: Duration,
+    ) -> Result<(StorageResponse, Bytes)> {
         // The time of every request that a client waits for, here or at the member before this one,
         // shows whether copying slows clients down.
         let felt = matches!(
@@ -208,33 +249,23 @@ impl Service for StorageService {
                 | StorageRequest::ForwardSync { .. }
         );
         let start = std::time::Instant::now();
-        let (class, peer) = (metrics::class(&header), request.peer.name);
+        let class = metrics::class(&header);
         let about = About {
             peer: Some(peer),
             chain: dfs_replica::target(&header).map(|(chain, _)| chain),
             ..About::default()
         };
         let span = Span::child(SpanKind::Serve, class.name(), about);
-        let timed = CHAIN.begin_within(class, request.deadline).of(span.trace());
+        let timed = CHAIN.begin_within(class, deadline).of(span.trace());
         let answer = span
-            .around(handler::handle(
-                &self.node,
-                peer,
-                header,
-                request.payload,
-                request.deadline,
-            ))
+            .around(handler::handle(&self.node, peer, header, payload, deadline))
             .await;
         timed.end(answer.as_ref().err().map(|error| error.code));
         span.end(answer.as_ref().err());
-        let (response, payload) = answer?;
-        if felt {
+        if felt && answer.is_ok() {
             let took_us = u32::try_from(start.elapsed().as_micros()).unwrap_or(u32::MAX);
             self.node.budget.lock().answered(took_us);
         }
-        Ok(Outgoing {
-            header: codec::encode(&response)?,
-            payload: vec![payload],
-        })
+        answer
     }
 }

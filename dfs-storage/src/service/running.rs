@@ -31,6 +31,9 @@ use crate::driver::{Driver, TICK_MS};
 /// How long a stopping node waits for the mutations in flight.
 const DRAIN: Duration = Duration::from_millis(1_500);
 
+/// The additional pause between ticks while no member has work in progress.
+const QUIET_TICK: Duration = Duration::from_millis(230);
+
 /// A node and its tasks.
 #[derive(Debug)]
 pub(super) struct Running {
@@ -75,6 +78,7 @@ impl Running {
             neighbours: Mutex::default(),
             budget: Mutex::default(),
             beat_now: Notify::new(),
+            stirred: Notify::new(),
             damage: DamageTable::default(),
             scrub: Scrub::new(scrub_bytes_per_s),
             aside: AsideSlot::new(opened.directory.aside()?),
@@ -136,12 +140,13 @@ impl Running {
 }
 
 async fn ticks(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(TICK_MS));
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        ticks.tick().await;
         panic_if_requested("storage");
         node.budget.lock().judge(node.clock.now_ms());
         node.driver.tick(&node);
+        if node.driver.chains().iter().all(|chain| chain.is_quiet()) {
+            let _ = tokio::time::timeout(QUIET_TICK, node.stirred.notified()).await;
+        }
+        tokio::time::sleep(Duration::from_millis(TICK_MS)).await;
     }
 }

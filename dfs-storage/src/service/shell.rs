@@ -9,8 +9,9 @@ use std::time::Duration;
 use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::{DamageOutcome, FoundBy, StorageRequest, StorageResponse};
 use dfs_common::{ChainId, ChunkId, Error, Result, RoutingTable, Timestamp};
+use dfs_net::Urgency;
 use dfs_replica::{Answer, Input, Message, StoreWork, Ticket};
-use dfs_tasks::{Span, trace};
+use dfs_tasks::{Span, inline, trace};
 
 use super::blocking::moved;
 use super::damage::wall_clock;
@@ -51,15 +52,16 @@ impl Shell for Arc<Node> {
 
     fn start(&self, chain: &Arc<Chain>, task: Task) {
         let (chain, node) = (Arc::clone(chain), Arc::clone(self));
-        self.runtime.spawn(trace::follow(async move {
+        let _runtime = self.runtime.enter();
+        inline::spawn(trace::follow(async move {
             match task {
                 Task::Send(message) => send(&node, &chain, message).await,
                 Task::Copy(mut copy) => {
-                    let result = resync::copy_chunk(&node, &chain, &mut copy).await;
+                    let result = Box::pin(resync::copy_chunk(&node, &chain, &mut copy)).await;
                     node.driver.copy_ended(&node, &chain, &copy, result);
                 }
                 Task::List(listing) => node.driver.list(&node, &chain, &listing),
-                Task::Report(report) => resync::report_done(&node, &chain, report).await,
+                Task::Report(report) => Box::pin(resync::report_done(&node, &chain, report)).await,
             }
         }));
     }
@@ -105,6 +107,7 @@ impl Shell for Arc<Node> {
     }
 
     fn chains_configured(&self) {
+        self.stirred.notify_one();
         self.reconfigured.send_replace(());
     }
 
@@ -130,11 +133,13 @@ fn execute(node: &Arc<Node>, chain: ChainId, work: StoreWork) -> Input {
     let is_write = matches!(work, StoreWork::Apply { .. });
     moved(member_store::size_bytes(&work), || {
         let execute = || node.driver.execute(node, chain, work);
-        if is_write {
+        let input = if is_write {
             node.writes.measure(execute)
         } else {
             execute()
-        }
+        };
+        node.syncer.note_unsynced(node.store.unsynced_bytes());
+        input
     })
 }
 
@@ -146,13 +151,19 @@ async fn send(node: &Arc<Node>, chain: &Arc<Chain>, message: Message) {
         after_ms,
         within_ms,
         then,
+        is_background,
     } = message;
     pause(after_ms).await;
     let within = Duration::from_millis(within_ms);
-    let mut answer = node.ask_within(to, &request, payload, within).await;
+    let urgency = if is_background {
+        Urgency::Background
+    } else {
+        Urgency::Awaited
+    };
+    let mut answer = node.ask_with((to, urgency), &request, payload, within).await;
     if let (StorageRequest::Inventory { epoch, .. }, Ok(StorageResponse::Inventory { chunks, .. })) =
         (&request, &answer)
-        && let Err(error) = resync::reconcile(node, (chain.id(), *epoch), to, chunks).await
+        && let Err(error) = Box::pin(resync::reconcile(node, (chain.id(), *epoch), to, chunks)).await
     {
         answer = Err(error);
     }

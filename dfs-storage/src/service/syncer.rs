@@ -2,12 +2,14 @@
 //! one.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, TrySendError};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use dfs_common::{Error, ErrorCode, Reason, Result};
+use dfs_tasks::inline;
 
 use super::signs::Meter;
 use crate::driver::QueueFull;
@@ -20,8 +22,8 @@ const SLOW: Duration = Duration::from_millis(200);
 /// to wait for all of it.
 const BACKLOG_BYTES: u64 = 4 << 20;
 
-/// How often the thread checks for such a backlog.
-const LOOK: Duration = Duration::from_millis(20);
+/// How often the thread checks for a backlog that nobody has reported, as that of a compaction.
+const LOOK: Duration = Duration::from_millis(250);
 
 /// The next part of a neighbour's copy waits while more than this is unsynced, whoever wrote it.
 const COPIES_UNSYNCED_BYTES: u64 = 16 << 20;
@@ -35,7 +37,10 @@ type Done = Box<dyn FnOnce(Result<()>) + Send>;
 
 #[derive(Debug)]
 pub(crate) struct Syncer {
-    asked: mpsc::SyncSender<Done>,
+    /// `None` only wakes the thread.
+    asked: mpsc::SyncSender<Option<Done>>,
+    /// The thread has been woken for a backlog.
+    is_woken: Arc<AtomicBool>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -57,16 +62,19 @@ impl Reason for NoThread {
 
 impl Syncer {
     pub(crate) fn start(store: ChunkStore, meter: Arc<Meter>) -> Result<(Self, JoinHandle<()>)> {
-        let (asked, requests) = mpsc::sync_channel::<Done>(MAX_WAITING);
+        let (asked, requests) = mpsc::sync_channel::<Option<Done>>(MAX_WAITING);
+        let is_woken = Arc::<AtomicBool>::default();
+        let woken = Arc::clone(&is_woken);
         let thread = std::thread::Builder::new()
             .name("dfs-sync".into())
             .spawn(move || {
                 loop {
                     let first = match requests.recv_timeout(LOOK) {
-                        Ok(first) => Some(first),
+                        Ok(first) => first,
                         Err(RecvTimeoutError::Timeout) => None,
                         Err(RecvTimeoutError::Disconnected) => break,
                     };
+                    woken.store(false, Ordering::Relaxed);
                     let begun = Instant::now();
                     let backlog = store.unsynced_bytes() >= BACKLOG_BYTES && store.fault().is_none();
                     if first.is_none() && backlog {
@@ -75,7 +83,10 @@ impl Syncer {
                         let _ = meter.watch(|| store.sync());
                     }
                     // Requests that arrive during a sync wait for its end and for the next one.
-                    let waiting: Vec<Done> = first.into_iter().chain(requests.try_iter().take(MAX_WAITING)).collect();
+                    let waiting: Vec<Done> = first
+                        .into_iter()
+                        .chain(requests.try_iter().take(MAX_WAITING).flatten())
+                        .collect();
                     if waiting.is_empty() {
                         continue;
                     }
@@ -87,13 +98,19 @@ impl Syncer {
                             "the disk was slow to sync the store: writes waited for it"
                         );
                     }
-                    for done in waiting {
-                        done(outcome.clone());
-                    }
+                    // This thread sends the answers too.
+                    inline::run_woken(|| waiting.into_iter().for_each(|done| done(outcome.clone())));
                 }
             })
             .map_err(NoThread::NotStarted)?;
-        Ok((Self { asked }, thread))
+        Ok((Self { asked, is_woken }, thread))
+    }
+
+    /// Has the thread sync a backlog at once.
+    pub(crate) fn note_unsynced(&self, bytes: u64) {
+        if bytes >= BACKLOG_BYTES && !self.is_woken.swap(true, Ordering::Relaxed) {
+            let _ = self.asked.try_send(None);
+        }
     }
 
     /// Has the sync thread make the store durable, then call `done`.
@@ -104,11 +121,13 @@ impl Syncer {
     /// # Errors
     /// If the queue is full. `done` is not called then.
     pub(crate) fn sync(&self, done: impl FnOnce(Result<()>) + Send + 'static) -> Result<(), QueueFull> {
-        match self.asked.try_send(Box::new(done)) {
+        match self.asked.try_send(Some(Box::new(done))) {
             Ok(()) => Ok(()),
             Err(TrySendError::Full(_)) => Err(QueueFull),
             Err(TrySendError::Disconnected(done)) => {
-                done(Err(NoThread::Gone.into()));
+                if let Some(done) = done {
+                    done(Err(NoThread::Gone.into()));
+                }
                 Ok(())
             }
         }

@@ -7,9 +7,10 @@ use dfs_common::wire::storage::{BlockRun, ChunkState};
 use dfs_common::{ChainId, ChunkVersion};
 
 use super::ChunkStore;
+use super::entry::{Entry, replace};
 use super::error::StoreError;
 use super::format::payload_bytes;
-use super::index::{Entry, IndexChange, replace};
+use super::index::IndexChange;
 use super::install::check_blocks;
 use super::log::Draft;
 use super::types::Urgency;
@@ -63,7 +64,7 @@ impl ChunkStore {
         }
         self.log
             .append_state(Draft::state(chain, chunk, theirs.version), |_, _, index| {
-                let mut entry = index.get(chunk).cloned().unwrap_or_default();
+                let mut entry = index.get(chunk).unwrap_or_default().into_owned();
                 if entry.version != before || !keeps_enough(&entry, theirs) {
                     return None;
                 }

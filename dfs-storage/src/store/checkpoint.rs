@@ -10,8 +10,10 @@ use std::collections::BTreeMap;
 
 use dfs_common::{ChainId, ChunkId, ClusterId, StorageId};
 
+use super::entry::Entry;
 use super::format::{FILE_VERSION, Lsn, Reader, Sequence, Writer};
-use super::index::{Entry, Index, Sealed};
+use super::index::{Index, Sealed};
+use super::table::Stored;
 
 pub(super) const CHECKPOINT_FILE: &str = "checkpoint";
 
@@ -59,11 +61,7 @@ impl Chunks {
         for (chain, chunk, entry) in index.after(self.last).take(BATCH_CHUNKS) {
             self.body.u32(chain.0);
             self.body.chunk(chunk);
-            self.body.version(entry.version);
-            self.body.u64(entry.lsn.0);
-            self.body.u64(entry.base.0);
-            self.body.u32(entry.base_bytes);
-            entry.encode(&mut self.body);
+            entry.encode_placed(&mut self.body);
             self.last = Some((chain, chunk));
             taken += 1;
         }
@@ -106,7 +104,7 @@ pub(super) fn encode(header: &Header, segments: &SegmentTable, chunks: Chunks) -
 pub(super) struct Checkpoint {
     pub(super) header: Header,
     pub(super) segments: SegmentTable,
-    pub(super) chunks: Vec<(ChainId, ChunkId, Entry)>,
+    pub(super) chunks: Vec<(ChainId, ChunkId, Stored)>,
 }
 
 /// `None` unless the checkpoint is complete and undamaged.
@@ -145,17 +143,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Checkpoint> {
     let mut chunks = Vec::new();
     for _ in 0..reader.u64()? {
         let (chain, chunk) = (ChainId(reader.u32()?), reader.chunk()?);
-        let version = reader.version()?;
-        let (lsn, base) = (Lsn(reader.u64()?), Sequence(reader.u64()?));
-        let base_bytes = reader.u32()?;
-        let entry = Entry {
-            version,
-            lsn,
-            base,
-            base_bytes,
-            ..Entry::decode(&mut reader)?
-        };
-        chunks.push((chain, chunk, entry));
+        chunks.push((chain, chunk, Entry::decode_placed(&mut reader)?.into()));
     }
     reader.0.is_empty().then_some(Checkpoint {
         header,

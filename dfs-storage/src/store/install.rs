@@ -14,9 +14,10 @@ use dfs_common::{
 };
 
 use super::ChunkStore;
+use super::entry::{Entry, Extent};
 use super::error::StoreError;
 use super::format::{Kind, checksums, is_run, payload_bytes};
-use super::index::{Entry, Extent, IndexChange};
+use super::index::IndexChange;
 use super::log::{Draft, Log, Staged};
 use super::types::Urgency;
 

@@ -21,17 +21,22 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, 
 use dfs_disk::{Disk, meaning};
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock};
 
+use super::entry::Extent;
 use super::error::StoreError;
 use super::fault::{Fault, Shortage};
 use super::format::{
     DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RecordHeader, SegmentHeader, SegmentState, Sequence, is_body_of, is_run,
     record_length_bytes,
 };
-use super::index::{Extent, Index, IndexChange, Publication, Sealed, Segment, SegmentFile};
+use super::index::{Index, IndexChange, Publication, Sealed, Segment, SegmentFile};
 use super::quiet::Quiet;
 use super::segments::{FreeSegment, Geometry, RESERVE_SEGMENTS, segment_name};
 use super::start::Start;
 use super::types::{StoreOptions, Urgency};
+
+/// Zeros are written ahead of small records in steps of this size, or of this part of a segment.
+const CLEARED_BYTES: u32 = 128 << 10;
+const CLEARED_FRACTION: u32 = 4;
 
 /// A record to be appended; `blocks`, `first` and `last_length_bytes` as in [`RecordHeader`].
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +83,8 @@ pub(super) struct Staged {
 pub(super) struct State {
     active: Arc<SegmentFile>,
     offset: u32,
+    /// The active segment has been written up to here, with records or with zeros.
+    cleared: u32,
     /// LSN of the next record.
     next: Lsn,
     pub(super) published: Lsn,
@@ -263,6 +270,7 @@ impl Log {
         if state.offset as usize + length > self.geometry.segment_size_bytes as usize {
             self.next_segment(state, draft.urgency)?;
         }
+        self.clear_ahead(state, length as u32)?;
         let lsn = state.next;
         assert!(state.durable < lsn, "a record is durable before it is written");
         let before = state.pending_chunks.get(&draft.chunk).map_or_else(
@@ -294,6 +302,28 @@ impl Log {
         state.admitted += u64::from(draft.urgency == Urgency::Data);
         state.unsynced_bytes += length as u64;
         Ok(place)
+    }
+
+    /// Writes zeros ahead of small records, so that they land in pages that are in memory and in
+    /// blocks that have been written. Otherwise the kernel reads each page of a reused segment
+    /// first, and in a new one every sync also has to record an extent.
+    fn clear_ahead(&self, state: &mut State, length: u32) -> Result<(), StoreError> {
+        static ZEROS: [u8; CLEARED_BYTES as usize] = [0; CLEARED_BYTES as usize];
+        let size = self.geometry.segment_size_bytes;
+        let step = CLEARED_BYTES.min(size / CLEARED_FRACTION);
+        if state.offset + length <= state.cleared || length > step / 4 {
+            return Ok(());
+        }
+        let from = state.offset.max(state.cleared);
+        state.cleared = ((from / step + 1) * step).min(size);
+        let zeros = &ZEROS[..(state.cleared - from) as usize];
+        match state.active.file.write_at(from.into(), &[zeros]) {
+            Err(error) if meaning(DiskCall::Write, &error) == Meaning::Broken => {
+                Err(self.refused(state, DiskCall::Write, "writing to the log", error))
+            }
+            // The record's own write waits for whatever has run out.
+            _ => Ok(()),
+        }
     }
 
     fn no_space(&self, state: &State) -> StoreError {
@@ -369,6 +399,7 @@ impl Log {
         state.active.file.let_close();
         state.active = file;
         state.offset = DATA_START;
+        state.cleared = DATA_START;
         Ok(())
     }
 
@@ -553,6 +584,7 @@ impl State {
             }],
             active,
             offset,
+            cleared: offset,
             next: start.next,
             published: start.last,
             durable: start.last,

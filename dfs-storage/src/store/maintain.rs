@@ -13,12 +13,13 @@ use std::time::{Duration, Instant};
 
 use dfs_common::wire::storage::BlockRun;
 use dfs_common::{ChainId, ChunkId, ChunkVersion, DiskCall, Meaning, Scarce};
-use dfs_disk::{DiskFile, meaning};
+use dfs_disk::meaning;
 
 use super::checkpoint::{self, CHECKPOINT_FILE, Chunks, SegmentEntry};
+use super::entry::Extent;
 use super::error::StoreError;
 use super::format::{DATA_START, Kind, SEGMENT_HEADER_BYTES, SegmentHeader, SegmentHeaderRead, Sequence};
-use super::index::{Extent, IndexChange, Sealed, SegmentFile};
+use super::index::{IndexChange, Sealed, SegmentFile};
 use super::log::{Draft, Log, State};
 use super::read::read_extent;
 use super::scan::list_chunks;
@@ -47,9 +48,6 @@ const READY_FRACTION: u32 = 8;
 
 /// Segment files that are removed in one step.
 const GIVEN_BACK_AT_ONCE: u32 = 8;
-
-/// A segment is zeroed in pieces of this size.
-const ZERO_PIECE_BYTES: usize = 1 << 20;
 
 /// [`COMPACT_BELOW_PERCENT`] while space is short: any gain counts then.
 const COMPACT_BELOW_PERCENT_WHEN_FULL: u64 = 95;
@@ -140,7 +138,7 @@ impl Log {
             }
             report.reclaimed_bytes += self.retire()?;
         } else if !at_rest || !self.give_back()? {
-            self.prepare_segment(pace)?;
+            self.prepare_segment()?;
         }
         quiet.appended_bytes += self.lock().appended_bytes - appended;
         let next = self.victim(slack)?;
@@ -149,12 +147,9 @@ impl Log {
         Ok(report)
     }
 
-    /// Creates one segment ahead of need, so that fewer writers have to wait for one. If the log is
-    /// quiet, also zeroes it: a sync into written blocks is a third faster than one that must also
-    /// commit extents. Under a heavy stream of writes the zeros would cost more than they gain.
-    fn prepare_segment(&self, pace: Pace<'_>) -> Result<(), StoreError> {
+    /// Creates one segment ahead of need, so that fewer writers have to wait for one.
+    fn prepare_segment(&self) -> Result<(), StoreError> {
         let mut state = self.lock();
-        let quiet = self.is_quiet(&state);
         let written = std::mem::take(&mut state.since_maintain_bytes);
         let wanted = state.free.len() as u32 <= RESERVE_SEGMENTS && state.slots < state.max_slots;
         if written == 0 || !wanted {
@@ -167,9 +162,6 @@ impl Log {
         let size = u64::from(self.geometry.segment_size_bytes);
         match self.disk().create(&segment_name(slot), size) {
             Ok(file) => {
-                if quiet {
-                    self.zero(&*file, pace)?;
-                }
                 self.lock().free.push_front(FreeSegment { slot, file });
                 Ok(())
             }
@@ -225,39 +217,6 @@ impl Log {
             }
         }
         Ok(true)
-    }
-
-    fn is_quiet(&self, state: &State) -> bool {
-        state.since_maintain_bytes < u64::from(self.geometry.segment_size_bytes) / QUIET_FRACTION
-    }
-
-    /// Fills a new segment with zeros, piece by piece with a sync after each. In one piece, it
-    /// would delay the next sync of every writer. Stops when writers need the segment or the disk.
-    /// The rest of the segment is usable too; only its first write is slower.
-    fn zero(&self, file: &dyn DiskFile, pace: Pace<'_>) -> Result<(), StoreError> {
-        let zeros = vec![0; ZERO_PIECE_BYTES];
-        let size = self.geometry.segment_size_bytes as usize;
-        for offset in (0..size).step_by(ZERO_PIECE_BYTES) {
-            let start = Instant::now();
-            let piece = &zeros[..ZERO_PIECE_BYTES.min(size - offset)];
-            if let Err(error) = file.write_at(offset as u64, &[piece]) {
-                if meaning(DiskCall::Write, &error) == Meaning::Broken {
-                    return Err(self.poison("zeroing a log segment", error));
-                }
-                // The segment is usable, because its space is reserved, but there is no room for
-                // another.
-                self.lock().disk_full |= meaning(DiskCall::Write, &error) == Meaning::NotNow(Scarce::Space);
-                break;
-            }
-            file.sync_data()
-                .map_err(|error| self.poison("zeroing a log segment", error))?;
-            let goes_on = self.pause(start.elapsed(), pace) && !self.is_short();
-            let state = self.lock();
-            if !goes_on || !self.is_quiet(&state) || state.check().is_err() {
-                break;
-            }
-        }
-        Ok(())
     }
 
     /// Pauses as long as `pace` says after a part of the work that took `took`, unless space
@@ -427,7 +386,7 @@ impl Log {
             }
             draft.version = entry.version;
             draft.chain = index.chain_of(chunk).unwrap_or(chain);
-            let mut entry = entry.clone();
+            let mut entry = entry.into_owned();
             for extent in entry
                 .layers_mut()
                 .flatten()

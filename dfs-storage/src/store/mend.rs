@@ -10,9 +10,10 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::BlockRun;
 use dfs_common::{BlockIndex, ChunkId, ChunkVersion};
 
+use super::entry::{Extent, Health, replace, within};
 use super::error::StoreError;
 use super::format::{CHECKSUM_BYTES, block_checksum, blocks_of, payload_bytes};
-use super::index::{Extent, Health, IndexChange, SegmentFile, replace, within};
+use super::index::{IndexChange, SegmentFile};
 use super::log::{Draft, Log};
 use super::read::{locate, read_unchecked};
 use super::types::{Selection, Urgency};
@@ -112,7 +113,7 @@ impl Log {
         let mut mended = 0;
         let mut left = Vec::new();
         self.append_state(Draft::state(chain, chunk, ChunkVersion::NONE), |draft, _, index| {
-            let mut entry = index.get(chunk)?.clone();
+            let mut entry = index.get(chunk)?.into_owned();
             for copy in copies {
                 let blocks = copy.first.0..copy.end();
                 let is_same =

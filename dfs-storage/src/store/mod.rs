@@ -12,6 +12,7 @@
 
 pub mod adopt;
 mod checkpoint;
+mod entry;
 mod error;
 mod fault;
 mod format;
@@ -30,12 +31,14 @@ mod scan;
 mod segments;
 mod start;
 mod superblock;
+mod table;
 #[cfg(test)]
 mod tests;
 mod trouble;
 mod types;
 mod unpin;
 
+use std::borrow::Cow;
 use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -55,9 +58,10 @@ use dfs_disk::Disk;
 use dfs_replica::RunsQuery;
 
 use self::checkpoint::CHECKPOINT_FILE;
+use self::entry::{Entry, Extent, Health};
 use self::fault::POISON_FILE;
 use self::format::{Kind, Superblock, checksums, payload_bytes};
-use self::index::{Entry, Extent, Health, Index, IndexChange};
+use self::index::{Index, IndexChange};
 use self::install::check_blocks;
 use self::log::{Draft, Log};
 use self::segments::{Geometry, RESERVE_SEGMENTS, segment_slot};
@@ -71,7 +75,12 @@ pub use types::{
 };
 
 /// Chunks of a data id at or after `from`, tombstones included.
-fn of_data(index: &Index, chain: ChainId, data: DataId, from: ChunkIndex) -> impl Iterator<Item = (ChunkId, &Entry)> {
+fn of_data(
+    index: &Index,
+    chain: ChainId,
+    data: DataId,
+    from: ChunkIndex,
+) -> impl Iterator<Item = (ChunkId, Cow<'_, Entry>)> {
     index
         .chain_from(chain, Bound::Included(ChunkId::new(data, from)))
         .take_while(move |(chunk, _)| chunk.data == data)
@@ -351,7 +360,7 @@ impl ChunkStore {
         let end = block.0.saturating_add(1);
         let extent = index
             .get(chunk)
-            .and_then(|entry| index::within(&entry.extents, block.0..end).next());
+            .and_then(|entry| entry::within(&entry.extents, block.0..end).next());
         extent.map_or(ChunkVersion::NONE, |extent| extent.version)
     }
 
@@ -361,7 +370,8 @@ impl ChunkStore {
             return None;
         }
         let index = self.log.index.read();
-        let mut all = index.get(chunk)?.remembered.iter().rev();
+        let entry = index.get(chunk)?;
+        let mut all = entry.remembered.iter().rev();
         all.find(|entry| entry.id == id).map(|entry| entry.version)
     }
 
@@ -415,6 +425,7 @@ impl ChunkStore {
     pub fn state(&self, chunk: ChunkId) -> Option<ChunkState> {
         let index = self.log.index.read();
         let entry = index.get(chunk);
+        let entry = entry.as_deref();
         if entry.is_some_and(|entry| entry.health == Health::Incomplete) {
             return None;
         }
@@ -430,6 +441,7 @@ impl ChunkStore {
     pub fn has_version(&self, chunk: ChunkId, version: ChunkVersion) -> bool {
         let index = self.log.index.read();
         let entry = index.get(chunk);
+        let entry = entry.as_deref();
         let earlier = entry.map_or(&[][..], |entry| &entry.earlier);
         let last = entry.map_or(ChunkVersion::NONE, |entry| entry.version);
         version == last || ChunkVector::new(earlier, last).has(version)
@@ -563,7 +575,7 @@ impl ChunkStore {
 
     /// Approximate size of a chunk on the disk.
     pub fn size_bytes(&self, chunk: ChunkId) -> u64 {
-        self.log.index.read().get(chunk).map_or(0, Entry::size_bytes)
+        self.log.index.read().get(chunk).map_or(0, |entry| entry.size_bytes())
     }
 
     /// Chain of a chunk in the store.

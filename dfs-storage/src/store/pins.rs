@@ -14,7 +14,7 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::PinMark;
 use dfs_common::{DataId, Generation, LiveSnapshots, SnapshotId, VolumeId};
 
-use super::index::{Entry, Extent, Pin, replace, within};
+use super::entry::{Entry, Extent, Pin, replace, within};
 use super::types::Selection;
 
 impl Pin {

@@ -10,9 +10,10 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::storage::ChunkSummary;
 use dfs_common::{BlockIndex, ChunkId, ChunkVersion};
 
+use super::entry::{Extent, Health};
 use super::error::StoreError;
 use super::format::{CHECKSUM_BYTES, RECORD_HEADER_BYTES, blocks_of, data_bytes, first_rotten, payload_bytes};
-use super::index::{Extent, Health, Index, SegmentFile};
+use super::index::{Index, SegmentFile};
 use super::segments::segment_name;
 use super::types::{ChunkRead, DigestOf, Selection};
 
@@ -128,9 +129,9 @@ pub(super) fn read_unchecked(extent: &Extent, file: &SegmentFile, into: &mut [u8
 /// is enough.
 fn read_record(chunk: ChunkId, extent: &Extent, file: &SegmentFile) -> Result<Bytes, StoreError> {
     let sums = usize::from(extent.blocks) * CHECKSUM_BYTES;
-    let mut bytes = vec![0; sums + extent.payload_bytes()];
-    file.file
-        .read_at(extent.sums_at(), &mut bytes)
+    let bytes = file
+        .file
+        .read_vec(extent.sums_at(), sums + extent.payload_bytes())
         .map_err(|error| StoreError::io(format!("reading {}", segment_name(file.slot)), error))?;
     check(chunk, extent, &bytes[sums..], &bytes[..sums])?;
     Ok(Bytes::from(bytes).slice(sums..))

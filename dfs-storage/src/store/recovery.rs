@@ -17,9 +17,10 @@ use dfs_common::{ChunkId, DiskCall};
 use dfs_disk::Disk;
 
 use super::checkpoint::{self, CHECKPOINT_FILE, SegmentTable};
+use super::entry::Health;
 use super::error::StoreError;
 use super::format::{Lsn, Sequence};
-use super::index::{Health, Index, Sealed, Segment, SegmentFile};
+use super::index::{Index, Sealed, Segment, SegmentFile};
 use super::inventory::{Inventory, heal_headers, inventory, scan_segment};
 use super::replay::{Replay, set_health};
 use super::scan::Scan;

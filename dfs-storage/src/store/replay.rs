@@ -6,8 +6,9 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::Origin;
 use dfs_common::{ChunkId, CutEpoch};
 
+use super::entry::{Extent, Health};
 use super::format::{DATA_START, Kind, Lsn, Sequence};
-use super::index::{Extent, Health, Index, IndexChange, Publication};
+use super::index::{Index, IndexChange, Publication};
 use super::inventory::Found;
 use super::scan::{Scan, ScannedRecord};
 use super::segments::segment_name;
@@ -222,9 +223,9 @@ impl Replay {
 }
 
 pub(super) fn set_health(index: &mut Index, chunk: ChunkId, to: Health) {
-    if let Some(health) = index.get_mut_health(chunk)
-        && *health != Health::Incomplete
-    {
-        *health = to;
-    }
+    index.edit_health(chunk, |health| {
+        if *health != Health::Incomplete {
+            *health = to;
+        }
+    });
 }

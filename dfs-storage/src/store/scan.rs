@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use dfs_common::{ChainId, ChunkId};
 
+use super::entry::Entry;
 use super::format::{
     DATA_START, Kind, Lsn, RECORD_ALIGN_BYTES, RECORD_HEADER_BYTES, Reader, RecordHeader, Sequence, first_rotten,
 };
-use super::index::Entry;
 
 /// [`list_chunks`] reads this much at a time.
 const PIECE_BYTES: usize = 256 << 10;

@@ -16,13 +16,7 @@ const PAUSES: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_mi
 
 /// Sleeps. On an async worker, the runtime first moves the worker's other tasks to another thread.
 fn sleep(pause: Duration) {
-    let is_worker = tokio::runtime::Handle::try_current()
-        .is_ok_and(|handle| handle.runtime_flavor() == tokio::runtime::RuntimeFlavor::MultiThread);
-    if is_worker {
-        tokio::task::block_in_place(|| std::thread::sleep(pause));
-    } else {
-        std::thread::sleep(pause);
-    }
+    dfs_tasks::inline::blocking(|| std::thread::sleep(pause));
 }
 
 impl Log {

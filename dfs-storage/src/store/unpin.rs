@@ -9,7 +9,8 @@ use std::collections::HashMap;
 use dfs_common::wire::snapshots::{SnapshotSpace, WrittenQuery};
 use dfs_common::{ChainId, ChunkId, ChunkVersion, DataId, LiveSnapshots};
 
-use super::index::{Entry, Health, IndexChange};
+use super::entry::{Entry, Health};
+use super::index::IndexChange;
 use super::log::Draft;
 use super::types::Urgency;
 use super::{ChunkStore, StoreError};
@@ -30,7 +31,7 @@ impl ChunkStore {
         let index = self.log.index.read();
         let (mut last, mut extents) = (None, 0);
         for (chain, chunk, entry) in index.pinned_after(after).take(BATCH_CHUNKS) {
-            visit(chain, chunk, entry);
+            visit(chain, chunk, &entry);
             last = Some((chain, chunk));
             extents += entry.pins.iter().map(|pin| pin.kept.len()).sum::<usize>();
             if extents >= BATCH_EXTENTS {
@@ -57,7 +58,7 @@ impl ChunkStore {
                             ..Draft::state(chain, chunk, ChunkVersion::NONE)
                         },
                         |draft, _, index| {
-                            let mut entry = index.get(chunk)?.clone();
+                            let mut entry = index.get(chunk)?.into_owned();
                             entry.unpin(chunk.data, live);
                             if entry.is_gone() {
                                 entry.health = Health::Sound;

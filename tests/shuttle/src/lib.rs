@@ -30,6 +30,13 @@ pub use disk::{Disk, DiskFile, meaning};
 use shuttle::thread;
 pub use shuttle_parking_lot::{Mutex, MutexGuard, RwLock};
 
+/// `dfs_tasks::inline`, for threads without a runtime.
+mod inline {
+    pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
+        work()
+    }
+}
+
 /// `dfs_tasks::tolerated`, except that a panic fails the test.
 #[expect(clippy::unnecessary_wraps, reason = "it has the signature of the original")]
 fn tolerated<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {

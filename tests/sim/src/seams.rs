@@ -88,7 +88,18 @@ impl Shell for Seams<'_> {
                     what: For::Member(message.then),
                 };
                 let sent = (message.request, message.payload);
-                return world.call(at, message.to, sent, call, (message.after_ms, message.within_ms));
+                let gathered_ms = if message.is_background {
+                    world.random.below(21)
+                } else {
+                    0
+                };
+                return world.call(
+                    at,
+                    message.to,
+                    sent,
+                    call,
+                    (message.after_ms + gathered_ms, message.within_ms),
+                );
             }
             Task::Copy(copy) => ProcessEvent::Copy {
                 chain,

@@ -114,7 +114,7 @@ impl Active {
             }
             Kind::Power | Kind::PowerAll => cluster.cut_power(&fault.victims),
             Kind::SyncError => tracers.extend(trace(cluster, first, "fdatasync,fsync", "error=EIO:when=2")),
-            Kind::ReadError => tracers.extend(trace(cluster, first, "pread64", "error=EIO:when=1+3")),
+            Kind::ReadError => tracers.extend(trace(cluster, first, "pread64,preadv2", "error=EIO:when=1+3")),
             Kind::Full => tracers.extend(trace(cluster, first, TAKES_SPACE, "error=ENOSPC")),
             Kind::SlowDisk => {
                 let delay = format!("delay_enter={}", fault.amount * 1000);

@@ -12,7 +12,7 @@ use indexmap::IndexMap;
 
 /// How many entries a program may skip without leaving the order. It does not ask for those that
 /// its kernel knows.
-const SKIPPED: usize = 4;
+pub(super) const SKIPPED: usize = 4;
 
 /// Entries whose attributes are fetched together in an order, at most.
 pub(super) const AMOUNT_MAX: usize = 128;
@@ -20,7 +20,7 @@ pub(super) const AMOUNT_MAX: usize = 128;
 pub(super) type Entry = (ValidName, InodeId);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Order {
+pub(super) enum Order {
     Listing,
     Inode,
 }
@@ -80,6 +80,20 @@ impl Listed {
         let entries = self.names.iter().skip(from).take(most);
         let files = entries.filter(|(_, (_, kind))| *kind != FileKind::Directory);
         files.map(|(name, entry)| (name.clone(), entry.0)).collect()
+    }
+
+    /// The regular files after this one.
+    pub(super) fn files_after(&self, file: InodeId, order: Order) -> impl Iterator<Item = InodeId> {
+        let places = self
+            .by_inode
+            .get(&file)
+            .into_iter()
+            .flat_map(move |&at| self.after(at, order));
+        // A directory may have any number of other entries.
+        let entries = places.take(AMOUNT_MAX).filter_map(|at| self.names.get_index(at));
+        entries
+            .filter(|(_, (_, kind))| *kind == FileKind::Regular)
+            .map(|(_, entry)| entry.0)
     }
 
     fn inode(&self, at: usize) -> Option<InodeId> {

@@ -4,11 +4,12 @@ use dfs_fuzz::decoder;
 
 use super::*;
 use crate::store::checkpoint::{self, Chunks};
+use crate::store::entry::{Entry, Extent};
 use crate::store::format::{
     DATA_START, Kind, Lsn, RECORD_HEADER_BYTES, Reader, RecordHeader, SegmentHeader, SegmentState, Sequence,
     Superblock, Writer, header_checksum, payload_bytes,
 };
-use crate::store::index::{Entry, Extent, Index, Sealed};
+use crate::store::index::{Index, Sealed};
 use crate::store::scan::{list_chunks, scan};
 
 const PLACE: (Sequence, u32) = (Sequence(9), 4096);

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::store::checkpoint::{self, Chunks};
+use crate::store::entry::{Entry, Extent};
 use crate::store::format::{
     Kind, Lsn, Reader, RecordHeader, SegmentHeader, SegmentHeaderRead, SegmentState, Sequence, Superblock, Writer,
     block_checksum,
 };
-use crate::store::index::{Entry, Extent};
 
 fn hex(bytes: &[u8]) -> String {
     bytes
