@@ -353,6 +353,7 @@ impl Mount {
                 gate: RwLock::new(()),
 
                 commit_turn: tokio::sync::Mutex::new(()),
+                committed_ms: AtomicU64::new(0),
                 lease_turn: tokio::sync::Mutex::new(()),
                 in_flight: Semaphore::new(self.bounds.file_in_flight_bytes),
                 dirty_room: Semaphore::new(self.bounds.file_dirty_bytes),

@@ -107,13 +107,22 @@ impl ClientNetwork {
         payload: &'a [Bytes],
         deadline: Duration,
     ) -> Reply<'a, (StorageResponse, Bytes)> {
+        self.storage_with(node, (lane, Urgency::Awaited), request, payload, deadline)
+    }
+
+    pub(crate) fn storage_with<'a>(
+        &'a self,
+        node: (StorageId, SocketAddr),
+        how: (Lane, Urgency),
+        request: &'a StorageRequest,
+        payload: &'a [Bytes],
+        deadline: Duration,
+    ) -> Reply<'a, (StorageResponse, Bytes)> {
         Box::pin(async move {
             let (response, bytes) = match &self.link {
                 Link::Quic(endpoint) => {
                     let (peer, begun) = (endpoint.peer(node.0.into(), node.1), Instant::now());
-                    let answer = peer
-                        .call_storage((lane, Urgency::Awaited), request, payload, deadline)
-                        .await;
+                    let answer = peer.call_storage(how, request, payload, deadline).await;
                     let read = answer.as_ref().ok().map(|(_, bytes)| bytes);
                     note_traffic(node.0, request, (payload, read), begun.elapsed());
                     answer.map_err(Error::from)?

@@ -18,6 +18,10 @@ pub const MAX_CHUNK_BLOCKS: u32 = MAX_CHUNK_SIZE_BYTES / BLOCK_SIZE_BYTES as u32
 /// Largest plaintext of one write or read request (FUSE's own limit is 1 MiB).
 pub const MAX_IO_SIZE_BYTES: usize = 1 << 20;
 
+/// A growing file in a volume may be this much longer than the metadata group knows. The volume
+/// counts that in advance. It is part of the stored format.
+pub const GROWTH_BYTES: u64 = 512 << 10;
+
 /// Largest payload of one message: an I/O with its seals, or one part of a chunk during a resync.
 pub const MAX_PAYLOAD_SIZE_BYTES: usize = 4 << 20;
 

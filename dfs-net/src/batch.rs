@@ -1,8 +1,4 @@
-//! Sends small writes to a storage node in batches.
-//!
-//! A request costs both sides far more than the 4 KiB that it may carry. A write that is alone
-//! leaves at once; those that follow while it is in flight leave together. A batch is answered as a
-//! whole, so only writes that wait for the same members share one.
+//! The batches of writes that wait to be sent to one storage node; `writes` fills and sends them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,19 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dfs_common::wire::Lane;
-use dfs_common::wire::batch::{BATCH_WRITES_MAX, BatchedWrite};
-use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{ChainId, ErrorCode, Level};
-use dfs_tasks::{inline, trace};
+use dfs_common::wire::storage::{BATCH_WRITES_MAX, BatchedWrite, StorageResponse, Write};
+use dfs_common::{ChainId, ChunkId, Level};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::error::NetError;
-use crate::peer::Peer;
-
-/// A larger write gains nothing from a batch.
-const WRITE_MAX_BYTES: usize = 32 << 10;
 
 /// A batch leaves when its payload has this size.
 const FULL_BYTES: usize = 256 << 10;
@@ -30,158 +19,160 @@ const FULL_BYTES: usize = 256 << 10;
 /// How long a write that nobody waits for stays here, so that others can join it.
 const GATHER: Duration = Duration::from_millis(20);
 
-/// Whether an acknowledgement depends on a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Urgency {
-    Awaited,
-    Background,
-}
-
-/// Writes that may share a batch.
+/// Writes that may share a batch. It is answered as a whole, so they wait for the same members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+pub(crate) enum Kind {
     Awaited(ChainId, Level),
     Background,
 }
 
-type Answer = Result<(StorageResponse, Bytes), NetError>;
+pub(crate) type Answer = Result<(StorageResponse, Bytes), NetError>;
 
-struct Waiting {
-    write: BatchedWrite,
-    payload: Bytes,
-    deadline: Duration,
-    answer: oneshot::Sender<Answer>,
+pub(crate) struct Waiting {
+    pub(crate) write: BatchedWrite,
+    pub(crate) payload: Bytes,
+    pub(crate) deadline: Duration,
+    pub(crate) answer: oneshot::Sender<Answer>,
 }
 
 #[derive(Default)]
-struct Batch {
+pub(crate) struct Batch {
     writes: Mutex<Vec<Waiting>>,
-    full: Notify,
+    due: Notify,
 }
 
-/// The batches for one peer that take more writes.
 #[derive(Default)]
 pub(crate) struct Batches {
+    /// Those that take more writes.
     open: Mutex<BTreeMap<Kind, Arc<Batch>>>,
-    /// Small writes that have no answer yet.
+    /// Awaited small writes that have no answer yet.
     unanswered: AtomicUsize,
 }
 
-struct Unanswered<'a>(&'a AtomicUsize);
+/// Counts a write until it is dropped.
+pub(crate) struct Unanswered<'a> {
+    count: &'a AtomicUsize,
+    pub(crate) is_alone: bool,
+}
 
 impl Drop for Unanswered<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        self.count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-/// `None`: the request travels alone.
-fn kind_of(request: &StorageRequest, payload: &[Bytes], urgency: Urgency) -> Option<Kind> {
-    let (write, is_for_all) = match request {
-        StorageRequest::Mutate(write) => (write, false),
-        StorageRequest::Forward(forward) => (&forward.request, forward.everywhere),
-        _ => return None,
-    };
-    let is_small = matches!(payload, [part] if part.len() <= WRITE_MAX_BYTES);
-    // A sync would make the others wait for the disk. A batch has one trace only.
-    if !is_small || write.sync || trace::current().is_some_and(|trace| trace.sampled) {
-        return None;
-    }
-    Some(match urgency {
-        Urgency::Awaited if is_for_all => Kind::Awaited(write.chain, Level::All),
-        Urgency::Awaited => Kind::Awaited(write.chain, write.level),
-        Urgency::Background => Kind::Background,
-    })
-}
-
-impl Peer {
-    /// Like [`Peer::call`], to a storage node. A small write may travel with others, and is then not
-    /// cancelled with its future.
-    pub async fn call_storage(
-        &self,
-        (lane, urgency): (Lane, Urgency),
-        request: &StorageRequest,
-        payload: &[Bytes],
-        deadline: Duration,
-    ) -> Answer {
-        let unanswered = &self.inner.batches.unanswered;
-        let mut _counted = None;
-        if let Some(kind) = kind_of(request, payload, urgency) {
-            let is_alone = kind != Kind::Background && unanswered.fetch_add(1, Ordering::Relaxed) == 0;
-            _counted = (kind != Kind::Background).then(|| Unanswered(unanswered));
-            if !is_alone && let Some(write) = BatchedWrite::of(request, payload[0].len()) {
-                let (answer, answered) = oneshot::channel();
-                let payload = payload[0].clone();
-                self.join(
-                    kind,
-                    Waiting {
-                        write,
-                        payload,
-                        deadline,
-                        answer,
-                    },
-                );
-                return answered
-                    .await
-                    .unwrap_or_else(|_| Err(NetError::Remote(ErrorCode::BadMessage.into())));
-            }
-        }
-        self.call(lane, request, payload, deadline).await
+impl Batches {
+    pub(crate) fn begin(&self) -> Unanswered<'_> {
+        let count = &self.unanswered;
+        let is_alone = count.fetch_add(1, Ordering::Relaxed) == 0;
+        Unanswered { count, is_alone }
     }
 
-    fn join(&self, kind: Kind, write: Waiting) {
-        let mut open = self.inner.batches.open.lock();
+    /// Adds a write. Returns its batch if that is new: the caller must then [`Self::gather`] it.
+    pub(crate) fn join(&self, kind: Kind, write: Waiting) -> Option<Arc<Batch>> {
+        let mut open = self.open.lock();
         let batch = Arc::clone(open.entry(kind).or_default());
         let mut writes = batch.writes.lock();
         writes.push(write);
-        let is_new = writes.len() == 1;
         let bytes: usize = writes.iter().map(|write| write.payload.len()).sum();
         if writes.len() >= BATCH_WRITES_MAX || bytes >= FULL_BYTES {
             open.remove(&kind);
-            batch.full.notify_one();
+            batch.due.notify_one();
         }
-        drop((writes, open));
-        if is_new {
-            inline::spawn(trace::follow(self.clone().send(kind, batch)));
+        (writes.len() == 1).then(|| Arc::clone(&batch))
+    }
+
+    /// Makes the background batch due if it has a write to this chunk, since the peer applies no
+    /// later one before it.
+    pub(crate) fn hurry(&self, chunk: ChunkId) {
+        let is_earlier = |it: &Waiting| matches!(&it.write.write, Write::Forward(it) if it.request.chunk == chunk);
+        if let Some(batch) = self.open.lock().get(&Kind::Background)
+            && batch.writes.lock().iter().any(is_earlier)
+        {
+            batch.due.notify_one();
         }
     }
 
-    async fn send(self, kind: Kind, batch: Arc<Batch>) {
+    /// Lets other writes join the batch, and returns those whose callers still wait.
+    pub(crate) async fn gather(&self, kind: Kind, batch: Arc<Batch>) -> Vec<Waiting> {
         match kind {
             Kind::Awaited(..) => tokio::task::yield_now().await,
-            Kind::Background => drop(tokio::time::timeout(GATHER, batch.full.notified()).await),
+            Kind::Background => drop(tokio::time::timeout(GATHER, batch.due.notified()).await),
         }
-        self.inner
-            .batches
-            .open
-            .lock()
-            .retain(|_, open| !Arc::ptr_eq(open, &batch));
-        let waiting = std::mem::take(&mut *batch.writes.lock());
-        let (mut writes, mut payload, mut callers) = (Vec::new(), Vec::new(), Vec::new());
-        let mut deadline = Duration::MAX;
-        for waiting in waiting.into_iter().filter(|waiting| !waiting.answer.is_closed()) {
-            writes.push(waiting.write);
-            payload.push(waiting.payload);
-            callers.push(waiting.answer);
-            deadline = deadline.min(waiting.deadline);
-        }
-        if writes.is_empty() {
-            return;
-        }
-        let request = StorageRequest::Writes(writes);
-        let answers = match self.call(Lane::Bulk, &request, &payload, deadline).await {
-            Ok((StorageResponse::Writes(answers), _)) => answers,
-            Ok(_) => Vec::new(),
-            Err(error) => {
-                return callers
-                    .into_iter()
-                    .for_each(|caller| drop(caller.send(Err(error.clone()))));
-            }
+        self.open.lock().retain(|_, open| !Arc::ptr_eq(open, &batch));
+        let mut writes = std::mem::take(&mut *batch.writes.lock());
+        writes.retain(|write| !write.answer.is_closed());
+        writes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dfs_common::wire::storage::{ForwardRequest, MutateRequest, Mutation};
+    use dfs_common::{ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch, Generation, HybridClock, RequestId, VolumeId};
+    use tokio::time::Instant;
+
+    use super::*;
+
+    const fn chunk(number: u64) -> ChunkId {
+        ChunkId::new(DataId::numbered(number), ChunkIndex(0))
+    }
+
+    fn waiting() -> (Waiting, oneshot::Receiver<Answer>) {
+        let request = MutateRequest {
+            chain: ChainId(1),
+            epoch: Epoch(1),
+            chunk: chunk(1),
+            id: RequestId::SYSTEM,
+            level: Level::Quorum,
+            sync: false,
+            uncut_since: None,
+            cut: CutEpoch::NONE,
+            mutation: Mutation::Remove,
+            volume: VolumeId::DEFAULT,
+            warrant: None,
         };
-        // A caller for which there is no answer gets an error when its channel is dropped.
-        for (caller, answer) in callers.into_iter().zip(answers) {
-            let answer = answer.map(|answer| (answer.into(), Bytes::new()));
-            let _ = caller.send(answer.map_err(NetError::Remote));
+        let write = Write::Forward(ForwardRequest {
+            request,
+            before: ChunkVersion::NONE,
+            version: ChunkVersion::NONE,
+            stamp: HybridClock::default(),
+            everywhere: false,
+            generation: Generation::NONE,
+        });
+        let (write, (answer, answered)) = (
+            BatchedWrite {
+                write,
+                payload_bytes: 0,
+            },
+            oneshot::channel(),
+        );
+        (
+            Waiting {
+                write,
+                payload: Bytes::new(),
+                deadline: GATHER,
+                answer,
+            },
+            answered,
+        )
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_background_batch_waits_unless_it_is_full_or_in_the_way() {
+        for (writes, hurried, waits) in [(2, 2, true), (2, 1, false), (BATCH_WRITES_MAX, 2, false)] {
+            let (batches, began) = (Batches::default(), Instant::now());
+            let (all, mut callers): (Vec<_>, Vec<_>) = (0..writes).map(|_| waiting()).unzip();
+            let mut new: Vec<_> = all
+                .into_iter()
+                .filter_map(|it| batches.join(Kind::Background, it))
+                .collect();
+            assert_eq!(new.len(), 1);
+            callers.pop();
+            batches.hurry(chunk(hurried));
+            assert_eq!(batches.gather(Kind::Background, new.remove(0)).await.len(), writes - 1);
+            assert_eq!(began.elapsed() >= GATHER, waits);
+            assert!(batches.join(Kind::Background, waiting().0).is_some());
         }
     }
 }

@@ -34,8 +34,8 @@ mod server;
 mod shares;
 mod transport;
 mod validity;
+mod writes;
 
-pub use batch::Urgency;
 pub use boot_clock::{BootInstant, wall_clock};
 pub use boxed::BoxFuture;
 pub use endpoint::Endpoint;
@@ -49,3 +49,4 @@ pub use server::{Incoming, Outgoing, Service};
 pub use shares::Weight;
 pub use tokio_util::sync::CancellationToken;
 pub use validity::{check_expiry, is_ended};
+pub use writes::Urgency;

@@ -321,6 +321,8 @@ impl PeerInner {
         Box::pin(async move {
             let slot = match lane {
                 Lane::Control => &self.control,
+                // Requests that follow each other need only one connection.
+                Lane::Bulk if Arc::strong_count(&self.bulk[0].users) == 1 => &self.bulk[0],
                 Lane::Bulk => &self.bulk[self.turn.fetch_add(1, Ordering::Relaxed) % BULK_CONNECTIONS],
             };
             let _in_use = Arc::clone(&slot.users);

@@ -16,6 +16,7 @@ use std::task::{Context, Poll, Waker};
 
 use async_task::{FallibleTask, Runnable, ScheduleInfo, WithInfo};
 use dfs_common::Result;
+use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::contained::{Died, to_error};
@@ -104,7 +105,7 @@ pub fn start<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) 
 fn schedule(task: Woken, info: ScheduleInfo) {
     if info.woken_while_running {
         // It may have yielded for the sake of others, which a new task of the runtime overtakes.
-        let runtime = task.metadata().clone();
+        let (runtime, task) = (task.metadata().clone(), Handed(Some(task)));
         runtime.spawn(async move {
             requeue().await;
             run_on_worker(task).await;
@@ -120,7 +121,31 @@ fn schedule(task: Woken, info: ScheduleInfo) {
 
 fn hand_over(task: Woken) {
     let runtime = task.metadata().clone();
-    runtime.spawn(run_on_worker(task));
+    runtime.spawn(run_on_worker(Handed(Some(task))));
+}
+
+/// A task on its way to the runtime. A runtime that has ended drops it at once, within the call
+/// that woke it. That caller may hold a lock which the task's destructor takes, as quinn does, so
+/// another thread drops the task.
+struct Handed(Option<Woken>);
+
+impl Drop for Handed {
+    fn drop(&mut self) {
+        static DROPPED: Mutex<Vec<Woken>> = Mutex::new(Vec::new());
+        let Some(task) = self.0.take() else { return };
+        let mut dropped = DROPPED.lock();
+        dropped.push(task);
+        if dropped.len() == 1 {
+            let _ = std::thread::Builder::new().spawn(|| {
+                let tasks = std::mem::take(&mut *DROPPED.lock());
+                for task in tasks {
+                    let runtime = task.metadata().clone();
+                    let _entered = runtime.enter();
+                    drop(task);
+                }
+            });
+        }
+    }
 }
 
 /// Goes to the end of the runtime's queue. tokio's own `yield_now` also polls for I/O.
@@ -136,7 +161,8 @@ async fn requeue() {
     .await;
 }
 
-async fn run_on_worker(task: Woken) {
+async fn run_on_worker(mut task: Handed) {
+    let Some(task) = task.0.take() else { return };
     // With several workers, the others can take what this task wakes.
     if task.metadata().metrics().num_workers() > 1 {
         task.run();
@@ -245,7 +271,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_task_that_blocks_does_not_hold_up_what_it_has_woken() {
         let outer = spawn(async {
-            let (done, waiting) = mpsc::channel();
+            let (done, waiting) = mpsc::sync_channel(1);
             spawn(async move { done.send(()) });
             blocking(|| waiting.recv_timeout(Duration::from_secs(30)))
         });
@@ -263,6 +289,28 @@ mod tests {
         tokio::time::sleep(Duration::from_millis(1)).await;
         done.send(()).unwrap();
         spinning.await.unwrap();
+    }
+
+    #[test]
+    fn a_task_of_an_ended_runtime_is_not_dropped_by_its_waker() {
+        struct Tells(mpsc::SyncSender<thread::ThreadId>);
+        impl Drop for Tells {
+            fn drop(&mut self) {
+                self.0.send(thread::current().id()).unwrap();
+            }
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let ((waker, woken), (tells, told)) = (oneshot::channel(), mpsc::sync_channel(1));
+        runtime.block_on(async {
+            let tells = Tells(tells);
+            start(async move { (woken.await, tells) });
+        });
+        drop(runtime);
+        waker.send(()).unwrap();
+        assert_ne!(
+            told.recv_timeout(Duration::from_secs(30)).unwrap(),
+            thread::current().id()
+        );
     }
 
     #[tokio::test]

@@ -178,7 +178,8 @@ mod tests {
 
     #[test]
     fn zeros_that_were_written_are_no_hole() {
-        let runs = plan(&layout(), &BTreeMap::from([(10, vec![0; 20])]));
+        let extents = BTreeMap::from([(10, vec![0; 20])]);
+        let runs = plan(&layout(), &extents);
         let is_there = |base: &[u8]| runs[0].is_in(BlockIndex(0), base) && runs[0].reaches(BlockIndex(0), base);
         assert!(!is_there(&[]) && !is_there(&[0; 29]));
         assert!(is_there(&[0; 30]) && is_there(&[0; 40]));

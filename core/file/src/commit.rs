@@ -1,8 +1,9 @@
 //! How the pending commit of a file changes, and when a growing file needs none.
 
 use dfs_common::planted::{self, Bug};
+use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::namespace::{Attributes, SetAttributes, SetTime, WriteCommit};
-use dfs_common::{Hold, Timestamp};
+use dfs_common::{Hold, Timestamp, VolumeId};
 
 use super::dirty::FLUSH_AGE_MS;
 use super::pending::{CommitReason, GrowingFile, Lengths, PendingCommit, Unannounced};
@@ -85,6 +86,17 @@ impl FileCore {
         self.growing
             .is_some_and(|growing| growing.confirmed && Some(growing.hold) == hold)
             && self.pending.is_none_or(|pending| !pending.times)
+            && (self.attributes.volume == VolumeId::DEFAULT
+                || self.length() <= self.attributes.length_bytes.saturating_add(GROWTH_BYTES))
+    }
+
+    /// Whether this commit of a held file may begin a growth, in the eyes of the group.
+    pub fn may_begin_growth(&self, reason: CommitReason) -> bool {
+        match (reason, self.growing) {
+            (CommitReason::Last | CommitReason::Close, _) => false,
+            (_, Some(growing)) => !growing.confirmed,
+            (_, None) => reason == CommitReason::Synced && self.synced_before,
+        }
     }
 
     /// Treats the pending commit as done if the group would find the length by itself. `hold` is

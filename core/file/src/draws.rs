@@ -6,6 +6,8 @@ pub struct Draws {
     count: u32,
     /// The greatest offset that they reach.
     end: u64,
+    /// What a commit in flight takes for the growth of the file.
+    pub for_growth: u64,
 }
 
 impl Draws {

@@ -383,4 +383,26 @@ mod tests {
         pages.forget(FILE, 5);
         assert_eq!(pages.written_back(FILE, 0, &stored, (LATER, Current)), [0..5]);
     }
+    #[test]
+    fn a_page_does_not_keep_an_old_buffer_in_memory() {
+        let (pages, history) = (KernelPages::default(), History { others: 0, lost: 0 });
+        let first = Bytes::from(vec![1; SHARED_MIN_BYTES]);
+        pages.written(InodeId(1), 0, &first, history);
+        // All pages but the first are replaced, again and again.
+        for _ in 0..=SHARED_MAX_BYTES / SHARED_MIN_BYTES {
+            pages.written(
+                InodeId(1),
+                PAGE_SIZE_BYTES as u64,
+                &vec![2; SHARED_MIN_BYTES].into(),
+                history,
+            );
+        }
+        assert!(first.is_unique());
+        let later = (History { others: 1, lost: 0 }, Contents::Current);
+        assert!(
+            pages
+                .written_back(InodeId(1), 0, &first.slice(..PAGE_SIZE_BYTES), later)
+                .is_empty()
+        );
+    }
 }

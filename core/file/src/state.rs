@@ -377,7 +377,9 @@ impl FileCore {
 
     /// What the group has not counted yet.
     pub fn unreported_bytes(&self) -> u64 {
-        self.drawn_to().saturating_sub(self.attributes.length_bytes)
+        self.drawn_to()
+            .saturating_sub(self.attributes.length_bytes)
+            .saturating_add(self.draws.for_growth)
     }
 
     /// Where a write ends. `None`: at the end of the file.

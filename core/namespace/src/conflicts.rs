@@ -12,6 +12,7 @@ use super::rows::{Body, Counters, InodeRow, OrphanRow};
 use super::transaction::get_listed;
 use crate::data_ids;
 use crate::obstacle::OpResult;
+use crate::rows::Growth;
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 
 /// Recorded as the decider if the policy resolves a conflict.
@@ -256,7 +257,7 @@ fn orphan_keeper<S: Rows + ?Sized>(
         nlink: 0,
         xattr_bytes: 0,
         hold: None,
-        growing: false,
+        growth: Growth::Reported,
         // Only the file itself counts towards its volume.
         volume: VolumeId::DEFAULT,
         ..file.clone()

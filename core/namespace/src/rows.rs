@@ -15,6 +15,19 @@ use crate::home::Home;
 use crate::obstacle::Growing;
 use crate::store::{self, Rows, StoreError, keys};
 
+/// Whether the holder of a regular file writes to it without reporting its length. The file is then
+/// *growing*, and `length_bytes` is only a lower bound. The holder itself ignores this. When its
+/// hold has ended, nobody can look at the file before its length is found.
+///
+/// Up to metadata format 23 this was a `bool`, with the same bytes for the first two.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Growth {
+    Reported,
+    Unbounded,
+    /// By at most `GROWTH_BYTES`, which its volume counts in advance.
+    Bounded,
+}
+
 /// Everything about an inode except its names and extended attributes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InodeRow {
@@ -33,10 +46,7 @@ pub struct InodeRow {
     pub xattr_bytes: u32,
     /// The session that holds the inode, as long as it is in that epoch; see [`HoldRow`].
     pub hold: Option<Hold>,
-    /// The holder writes to this regular file without reporting its length, so `length_bytes` is
-    /// only a lower bound. The holder itself ignores this flag. When its hold has ended, nobody can
-    /// look at the file before its length is found.
-    pub growing: bool,
+    pub growth: Growth,
     /// The inode whose access list governs this one: this one itself, or a directory from which it
     /// was inherited. `None`: there is none.
     pub guard: Option<InodeId>,
@@ -227,7 +237,7 @@ impl InodeRow {
         match self.body {
             _ if self.mode & !MODE_BITS != 0 => Some("has a mode with bits that are not permissions"),
             Body::Regular { .. } => None,
-            _ if self.growing => Some("is growing, but is not a regular file"),
+            _ if self.is_growing() => Some("is growing, but is not a regular file"),
             Body::Directory { .. } if self.nlink == 1 => Some("is a directory with one link"),
             Body::Special {
                 kind: FileKind::Regular | FileKind::Directory | FileKind::Symlink,
@@ -269,6 +279,10 @@ impl InodeRow {
         }
     }
 
+    pub const fn is_growing(&self) -> bool {
+        !matches!(self.growth, Growth::Reported)
+    }
+
     /// What must be found out about a growing file whose hold has ended.
     pub fn left_growing(&self, inode: InodeId) -> Option<Growing> {
         match (&self.body, self.hold) {
@@ -280,7 +294,7 @@ impl InodeRow {
                     ..
                 },
                 Some(hold),
-            ) if self.growing => Some(Growing {
+            ) if self.is_growing() => Some(Growing {
                 inode,
                 hold,
                 data: *data,

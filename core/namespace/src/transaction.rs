@@ -47,7 +47,7 @@ pub(crate) fn get_listed<R: Rows + ?Sized>(
     };
     let mut left = None;
     if let Some(hold) = row.hold
-        && (hold.session != asker || row.growing)
+        && (hold.session != asker || row.is_growing())
     {
         match (is_valid(rows, hold)?, hold.session == asker) {
             (true, true) => {}

@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::namespace::{Caller, NamespaceOp};
 use dfs_common::{
     Account, ErrorCode, InodeId, KekVersion, Owner, Quota, Reason, SessionId, VolumeChange, VolumeId, VolumeLimits,
@@ -21,7 +22,7 @@ use crate::inode_allowances;
 use crate::obstacle::{Obstacle, OpError, OpResult};
 use crate::quotas::{self, Allowances, Holder};
 pub(crate) use crate::quotas::{VolumeRow, of as quota, usage, volume as get};
-use crate::rows::{Body, Counters, InodeRow};
+use crate::rows::{Body, Counters, Growth, InodeRow};
 use crate::store::{self, Overlay, Rows, StoreError, keys};
 use crate::transaction::{is_valid, need_directory};
 
@@ -180,10 +181,11 @@ const fn owner_of(row: &InodeRow) -> Owner {
 }
 
 fn length_of(row: &InodeRow) -> u64 {
+    let reserved = if row.growth == Growth::Bounded { GROWTH_BYTES } else { 0 };
     match &row.body {
         Body::Regular {
             length_bytes, backing, ..
-        } => backing.layers.kept_bytes().max(*length_bytes),
+        } => backing.layers.kept_bytes().max(length_bytes.saturating_add(reserved)),
         _ => 0,
     }
 }

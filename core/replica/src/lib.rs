@@ -52,9 +52,10 @@ mod write;
 pub use effect::{Effect, Message, Report, StoreWork, Then, expect, within_ms};
 pub use forward::{EARLY_WAIT_MS, MAX_EARLY};
 pub use member::{Member, Reports, Work};
+pub use pending::{MAX_PENDING_PER_CHUNK, MAX_UNSTABLE_PER_CHUNK};
 pub use refusal::session_expired;
 pub use request::{EPOCH_WAIT_MS, has_reached, target};
-pub use state::{MAX_PENDING, MAX_PENDING_BYTES, MAX_PENDING_PER_CHUNK, MAX_UNSTABLE_PER_CHUNK, ReplicaCore};
+pub use state::{MAX_PENDING, MAX_PENDING_BYTES, ReplicaCore};
 pub use types::{
     Answer, CopyReport, Input, NeighbourRequest, Now, ReadAsk, RunsQuery, Sender, StoreView, Ticket, WaiterId,
 };

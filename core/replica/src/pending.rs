@@ -11,8 +11,14 @@ use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::{MutateRequest, Mutation};
 use dfs_common::{BlockIndex, ChunkId, ChunkVersion, CutEpoch, Error, Generation, HybridClock, Level, RequestId};
 
-use super::state::{MAX_PENDING_PER_CHUNK, MAX_UNSTABLE_PER_CHUNK};
 use super::types::{ReadAsk, StoreView, Ticket, WaiterId};
+
+/// Bound on the mutations of one chunk from the oldest unacknowledged one on. It is lower than the
+/// number of requests that a chunk remembers, so every retry still finds its original.
+pub const MAX_PENDING_PER_CHUNK: usize = 48;
+
+/// Bound on the mutations of one chunk that are not stable. Later members get them in batches.
+pub const MAX_UNSTABLE_PER_CHUNK: usize = 192;
 
 /// Bound on retries of one request that wait at the same time. Beyond it the oldest is dropped,
 /// since its sender has surely given up.
@@ -263,5 +269,14 @@ impl ChunkQueue {
         let is_acknowledged = |entry: &&Entry| entry.has(entry.request.level.max(Level::Quorum));
         let unacknowledged = self.entries.iter().skip_while(is_acknowledged);
         self.entries.len() >= MAX_UNSTABLE_PER_CHUNK || unacknowledged.count() >= MAX_PENDING_PER_CHUNK
+    }
+
+    /// Members apply mutations in order, so those that have this version have the earlier ones. A
+    /// truncation then need not wait for the successor's report about them.
+    pub(super) fn note_stable_before(&mut self, version: ChunkVersion) {
+        let earlier = self.entries.iter_mut().take_while(|entry| entry.version < version);
+        for entry in earlier.filter(|entry| entry.downstream == Downstream::Near) {
+            entry.downstream = Downstream::Acknowledged;
+        }
     }
 }

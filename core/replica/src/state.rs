@@ -14,13 +14,6 @@ use super::pending::{ChunkQueue, Need};
 use super::session::Resync;
 use super::types::{Answer, Now, Sender, Ticket, WaiterId};
 
-/// Bound on the mutations of one chunk from the oldest unacknowledged one on. It is lower than the
-/// number of requests that a chunk remembers, so every retry still finds its original.
-pub const MAX_PENDING_PER_CHUNK: usize = 48;
-
-/// Bound on the mutations of one chunk that are not stable. Later members get them in batches.
-pub const MAX_UNSTABLE_PER_CHUNK: usize = 192;
-
 /// Bound on uncommitted mutations of one chain, and so on what a new configuration has to send
 /// again.
 pub const MAX_PENDING: usize = 4096;

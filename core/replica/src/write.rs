@@ -403,6 +403,9 @@ impl ReplicaCore {
                 if entry.is_applied() {
                     entry.blocked = None;
                 }
+                if stable && let Some(queue) = self.queues.get_mut(&chunk) {
+                    queue.note_stable_before(version);
+                }
                 self.commit(now, chunk, store);
             }
             // A syncing member does not count until its resync is complete. The chain goes on

@@ -9,7 +9,7 @@ use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{ChainId, Epoch, Error, ErrorCode, Result, RetryClass, RoutingTable, StorageId};
 use dfs_file::retry::{self, Step};
-use dfs_net::BoxFuture;
+use dfs_net::{BoxFuture, Urgency};
 use tokio::time::Instant;
 
 use super::members::{Ask, Member, Target, members, prefer_near};
@@ -148,8 +148,9 @@ impl Chunks {
         let Some(&first) = order.first() else {
             return Err(Reason::NobodyToAsk(ask.chain).into());
         };
+        let how = (ask.lane, Urgency::awaited_in(&self.routing.current(), ask.chain));
         let call = async |member: Member| {
-            let answer = self.network.storage(member, ask.lane, request, payload, time).await;
+            let answer = self.network.storage_with(member, how, request, payload, time).await;
             answer
                 .map(|(response, bytes)| (member.0, response, bytes))
                 .map_err(|error| error.context(format_args!("storage-{}", member.0)))

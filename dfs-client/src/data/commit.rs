@@ -24,6 +24,9 @@ use crate::mount::state::FileState;
 /// How long a close waits for its announcement, so that it comes before what the program does next.
 const ANNOUNCE_PATIENCE: Duration = Duration::from_millis(250);
 
+/// A file that is being written has a commit every second.
+const IDLE_GROWTH_MS: u64 = 1_500;
+
 impl Mount {
     /// Sends everything to the chains, then commits it to metadata. Costs nothing if nothing is
     /// pending.
@@ -170,9 +173,13 @@ impl Mount {
         set: Option<(Caller, SetAttributes)>,
         deadline: Instant,
     ) -> Result<Option<Attributes>> {
-        // A length that the group finds later would pass no check of permissions or quotas.
-        let may_grow = file.volume == VolumeId::DEFAULT && !self.session.is_of_user();
-        let holds = self.session.may_grow(file.inode).filter(|_| may_grow);
+        let room = if self.session.holds(file.inode) {
+            self.draw_growth(file, reason, deadline).await
+        } else {
+            None
+        };
+        let holds = self.session.may_grow(file.inode).filter(|_| room.is_some());
+        file.committed_ms.store(self.now_ms(), Ordering::Relaxed);
         let sent = CommitAttempt::begin(&mut file.inner.lock(), reason, holds);
         let mtime = set.as_ref().and_then(|(_, set)| set.mtime);
         let Some((caller, op)) = sent.op(file.inode, set, SYSTEM) else {
@@ -185,6 +192,7 @@ impl Mount {
         } else {
             self.session.change_within(within, caller, op, deadline).await
         };
+        drop(room);
         let mut inner = file.inner.lock();
         match outcome {
             Ok(NamespaceChange::Entry { attributes, .. }) => {
@@ -245,6 +253,20 @@ impl Mount {
         self.busy_files().is_empty() && self.background.lock().due(self.now_ms(), 0).is_empty()
     }
 
+    /// Returns the room that a volume counts for a growing file which is no longer written.
+    fn end_idle_growth(self: &Arc<Self>, file: Arc<FileState>, now_ms: u64) {
+        let is_idle = now_ms.saturating_sub(file.committed_ms.load(Ordering::Relaxed)) >= IDLE_GROWTH_MS;
+        if is_idle
+            && file.volume != VolumeId::DEFAULT
+            && file.inner.lock().growing().is_some()
+            && self.check_session(&file).is_ok()
+        {
+            file.committed_ms.store(now_ms, Ordering::Relaxed);
+            let mount = Arc::clone(self);
+            tokio::spawn(async move { mount.end_growth(&[file.inode], mount.deadline()).await });
+        }
+    }
+
     /// Periodic work: sends old slabs and old pending commits, and drops the state of files that
     /// are no longer open.
     pub(crate) fn tend(self: &Arc<Self>) {
@@ -270,6 +292,7 @@ impl Mount {
                     self.commit_soon(&file);
                 }
             }
+            self.end_idle_growth(file, now_ms);
         }
     }
 }

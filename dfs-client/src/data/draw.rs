@@ -11,8 +11,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::meta::AllowanceRequest;
 use dfs_common::{ErrorCode, InodeId, Owner, Result, VolumeId};
+use dfs_file::pending::CommitReason;
 use tokio::time::Instant;
 
 use super::waiting::timeout;
@@ -40,6 +42,17 @@ impl Drop for Drawn<'_> {
     fn drop(&mut self) {
         if let Some(file) = self.0 {
             file.inner.lock().draws_mut().finish();
+        }
+    }
+}
+
+/// Room for a growing file. It counts until this is dropped; by then the group counts it.
+pub(super) struct DrawnGrowth<'a>(Option<&'a FileState>);
+
+impl Drop for DrawnGrowth<'_> {
+    fn drop(&mut self) {
+        if let Some(file) = self.0 {
+            file.inner.lock().draws_mut().for_growth = 0;
         }
     }
 }
@@ -93,6 +106,44 @@ impl Mount {
                 done => drop(done?),
             }
         }
+    }
+
+    /// Draws what a volume counts in advance for a growing file, if this commit makes it one.
+    /// `None`: the file must not grow unreported, because its volume is nearly full.
+    pub(super) async fn draw_growth<'a>(
+        &self,
+        file: &'a FileState,
+        reason: CommitReason,
+        deadline: Instant,
+    ) -> Option<DrawnGrowth<'a>> {
+        if file.volume == VolumeId::DEFAULT {
+            return Some(DrawnGrowth(None));
+        }
+        let (of, begins) = {
+            let inner = file.inner.lock();
+            ((file.volume, inner.owner()), inner.may_begin_growth(reason))
+        };
+        let allowance = Arc::clone(self.allowances.0.lock().entry(of).or_default());
+        let State { is_ample, left, .. } = *allowance.state.lock();
+        if is_ample == Some(false) {
+            return None;
+        }
+        if !begins {
+            return Some(DrawnGrowth(None));
+        }
+        if is_ample.is_none() || left < GROWTH_BYTES {
+            let _turn = allowance.asking.try_lock().ok()?;
+            self.ask_for_room(&allowance, (of, Some(file.inode)), (0, IN_ADVANCE_BYTES), deadline)
+                .await
+                .ok()?;
+        }
+        let mut inner = file.inner.lock();
+        let mut state = allowance.state.lock();
+        let is_granted = state.is_ample == Some(true) && state.session == Some(self.session.id());
+        state.left = state.left.checked_sub(GROWTH_BYTES).filter(|_| is_granted)?;
+        state.drawn = state.drawn.saturating_add(GROWTH_BYTES);
+        inner.draws_mut().for_growth = GROWTH_BYTES;
+        Some(DrawnGrowth(Some(file)))
     }
 
     fn try_draw<'a>(
@@ -156,10 +207,12 @@ impl Mount {
         match answer {
             Ok(granted) => {
                 state.session = Some(session);
+                state.is_ample = file.map(|_| granted >= request.wanted).or(state.is_ample);
                 (state.granted, state.left) = (granted, granted.saturating_sub(grown));
                 Ok(state.left)
             }
             Err(error) => {
+                state.is_ample = Some(false);
                 // After any other error, nobody knows what the group has recorded.
                 if error.code == ErrorCode::QuotaExceeded {
                     state.left = before;

@@ -116,8 +116,9 @@ impl Mount {
         file.layout.check().ok()?;
         let is_small =
             length_bytes > 0 && length_bytes <= SMALL_FILE_BYTES && file.layout.chunk_of(length_bytes - 1).0 == 0;
-        // A refusal would enter the audit trail, although the user has not tried anything.
-        let may_read = attributes.rights.is_none_or(|rights| rights.read);
+        // A refusal or an open would enter the audit trail, although the user has tried nothing.
+        let may_read =
+            attributes.rights.is_none_or(|rights| rights.read) && !self.session.records_opens(attributes.volume);
         let calm = self
             .calm_of(attributes)
             .filter(|_| is_small && may_read && level != Level::One)?;

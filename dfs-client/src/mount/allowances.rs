@@ -26,4 +26,6 @@ pub(crate) struct State {
     pub(crate) left: u64,
     /// Drawn since `Mount::return_allowances` last looked.
     pub(crate) drawn: u64,
+    /// Whether the last request for more has got all that it wanted. `None`: there was none lately.
+    pub(crate) is_ample: Option<bool>,
 }

@@ -4,6 +4,7 @@
 //! result.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use dfs_common::clone::Layers;
@@ -62,6 +63,8 @@ pub(crate) struct FileState {
 
     /// One commit at a time.
     pub(crate) commit_turn: tokio::sync::Mutex<()>,
+    /// When the last one began.
+    pub(crate) committed_ms: AtomicU64,
     /// Held while the write lease is requested or returned.
     pub(crate) lease_turn: tokio::sync::Mutex<()>,
     pub(crate) in_flight: Semaphore,

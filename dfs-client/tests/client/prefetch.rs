@@ -25,8 +25,16 @@ impl Transport for Counting {
         self.0.meta(server, request)
     }
 
-    fn storage<'a>(&'a self, node: StorageId, request: &'a StorageRequest, payload: &'a [Bytes]) -> Reply<'a, (StorageResponse, Bytes)> {
-        self.1.fetch_add(usize::from(matches!(request, StorageRequest::Read { .. })), Ordering::SeqCst);
+    fn storage<'a>(
+        &'a self,
+        node: StorageId,
+        request: &'a StorageRequest,
+        payload: &'a [Bytes],
+    ) -> Reply<'a, (StorageResponse, Bytes)> {
+        self.1.fetch_add(
+            usize::from(matches!(request, StorageRequest::Read { .. })),
+            Ordering::SeqCst,
+        );
         self.0.storage(node, request, payload)
     }
 }
@@ -40,7 +48,9 @@ impl Mount {
     async fn of(cluster: &Arc<Cluster>, seed: u64) -> Self {
         let reads = Arc::default();
         let transport = Arc::new(Counting(End(Wire::new(cluster, seed)), Arc::clone(&reads)));
-        let client = Client::connect_over(options(format!("mount {seed}")), transport).await.unwrap();
+        let client = Client::connect_over(options(format!("mount {seed}")), transport)
+            .await
+            .unwrap();
         Self { client, reads }
     }
 
@@ -51,16 +61,28 @@ impl Mount {
 
     async fn create(&self, name: &str, content: Vec<u8>) -> InodeId {
         let (root, name) = (Caller { uid: 0, gid: 0 }, ValidName::new(name).unwrap());
-        let (file, handle) = self.client.create(root, InodeId::ROOT, &name, 0o644, IfExists::Fail).await.unwrap();
+        let (file, handle) = self
+            .client
+            .create(root, InodeId::ROOT, &name, 0o644, IfExists::Fail)
+            .await
+            .unwrap();
         for (number, part) in content.chunks(1 << 20).enumerate() {
-            self.client.write(handle, (number as u64) << 20, part.to_vec().into()).await.unwrap();
+            self.client
+                .write(handle, (number as u64) << 20, part.to_vec().into())
+                .await
+                .unwrap();
         }
         self.close(handle).await;
         file.inode
     }
 
     async fn open(&self, inode: InodeId, (write, direct): (bool, bool)) -> FileHandleId {
-        let mode = OpenMode { read: true, write, direct, ..OpenMode::default() };
+        let mode = OpenMode {
+            read: true,
+            write,
+            direct,
+            ..OpenMode::default()
+        };
         self.client.open(inode, mode).await.unwrap().1
     }
 
@@ -71,7 +93,10 @@ impl Mount {
 
     async fn overwrite(&self, inode: InodeId, offset: u64, byte: u8) {
         let handle = self.open(inode, (true, false)).await;
-        self.client.write(handle, offset, vec![byte; BLOCK as usize].into()).await.unwrap();
+        self.client
+            .write(handle, offset, vec![byte; BLOCK as usize].into())
+            .await
+            .unwrap();
         self.close(handle).await;
     }
 
@@ -88,7 +113,9 @@ impl Mount {
 async fn large_file() -> (Mount, Mount, InodeId) {
     let cluster = Cluster::start(1, Servers::NEW, false);
     let (writer, reader) = (Mount::of(&cluster, 1).await, Mount::of(&cluster, 2).await);
-    let inode = writer.create("large", (0..BLOCKS * BLOCK).map(|at| (at / BLOCK) as u8).collect()).await;
+    let inode = writer
+        .create("large", (0..BLOCKS * BLOCK).map(|at| (at / BLOCK) as u8).collect())
+        .await;
     reader.client.attributes(inode).await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
     (writer, reader, inode)
@@ -97,9 +124,13 @@ async fn large_file() -> (Mount, Mount, InodeId) {
 #[tokio::test(start_paused = true)]
 async fn dense_random_reads_fetch_whole_segments_unless_they_are_direct() {
     let (_writer, reader, inode) = large_file().await;
-    reader.scatter(reader.open(inode, (false, false)).await, |block| block as u8).await;
+    reader
+        .scatter(reader.open(inode, (false, false)).await, |block| block as u8)
+        .await;
     assert!(reader.reads() < 64);
-    reader.scatter(reader.open(inode, (false, true)).await, |block| block as u8).await;
+    reader
+        .scatter(reader.open(inode, (false, true)).await, |block| block as u8)
+        .await;
     assert_eq!(reader.reads(), BLOCKS as usize);
 }
 
@@ -110,11 +141,15 @@ async fn a_write_by_any_mount_ends_the_segments() {
         let handle = reader.open(inode, (false, false)).await;
         reader.scatter(handle, |block| block as u8).await;
         assert!(reader.reads() < 64);
-        (if is_own { &reader } else { &writer }).overwrite(inode, 700 * BLOCK, 1).await;
+        (if is_own { &reader } else { &writer })
+            .overwrite(inode, 700 * BLOCK, 1)
+            .await;
         // The reader has a lease again then.
         tokio::time::sleep(Duration::from_secs(3)).await;
         reader.client.attributes(inode).await.unwrap();
-        reader.scatter(handle, |block| if block == 700 { 1 } else { block as u8 }).await;
+        reader
+            .scatter(handle, |block| if block == 700 { 1 } else { block as u8 })
+            .await;
     }
 }
 
@@ -124,7 +159,11 @@ async fn small_files_are_there_before_they_are_opened_and_are_never_stale() {
     let (writer, reader) = (Mount::of(&cluster, 1).await, Mount::of(&cluster, 2).await);
     let mut files = Vec::new();
     for number in 0..60 {
-        files.push(writer.create(&format!("file {number}"), vec![number; BLOCK as usize]).await);
+        files.push(
+            writer
+                .create(&format!("file {number}"), vec![number; BLOCK as usize])
+                .await,
+        );
     }
     // This one gets a hole.
     writer.overwrite(files[20], 2 * BLOCK, 20).await;

@@ -11,7 +11,6 @@ mod attributes;
 pub mod audit;
 mod awaited;
 pub mod backup;
-pub mod batch;
 pub mod byzantine;
 pub mod callback;
 mod change;

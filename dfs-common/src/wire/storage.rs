@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::batch::{BatchedWrite, WriteAnswer};
 use super::snapshots::{SnapshotSpace, WrittenQuery};
 use super::warrant::{Deed, Warrant};
 use crate::access::Capability;
@@ -261,7 +260,8 @@ pub enum StorageRequest {
         chain: ChainId,
         chunk: ChunkId,
     },
-    /// From a client or a predecessor.
+    /// From a client or a predecessor. Each write is checked and answered as if it had come alone.
+    /// Their payloads follow each other.
     Writes(Vec<BatchedWrite>),
 }
 
@@ -594,6 +594,72 @@ pub struct NodeStatus {
     pub total_bytes: u64,
     pub used_bytes: u64,
     pub fault: Option<String>,
+}
+
+/// Most writes in one request.
+pub const BATCH_WRITES_MAX: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Write {
+    Mutate(MutateRequest),
+    Forward(ForwardRequest),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BatchedWrite {
+    pub write: Write,
+    pub payload_bytes: u32,
+}
+
+impl BatchedWrite {
+    /// `None` if the request is no write.
+    #[must_use]
+    pub fn of(request: &StorageRequest, payload_bytes: usize) -> Option<Self> {
+        let write = match request {
+            StorageRequest::Mutate(request) => Write::Mutate(request.clone()),
+            StorageRequest::Forward(forward) => Write::Forward(forward.clone()),
+            _ => return None,
+        };
+        let payload_bytes = payload_bytes.try_into().ok()?;
+        Some(Self { write, payload_bytes })
+    }
+}
+
+impl From<Write> for StorageRequest {
+    fn from(write: Write) -> Self {
+        match write {
+            Write::Mutate(request) => Self::Mutate(request),
+            Write::Forward(forward) => Self::Forward(forward),
+        }
+    }
+}
+
+/// The answer to one write of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WriteAnswer {
+    Mutated { version: ChunkVersion },
+    Forwarded { stable: bool },
+}
+
+impl WriteAnswer {
+    /// `None` if the response is not that of a write.
+    #[must_use]
+    pub const fn of(response: &StorageResponse) -> Option<Self> {
+        match *response {
+            StorageResponse::Mutated { version } => Some(Self::Mutated { version }),
+            StorageResponse::Forwarded { stable } => Some(Self::Forwarded { stable }),
+            _ => None,
+        }
+    }
+}
+
+impl From<WriteAnswer> for StorageResponse {
+    fn from(answer: WriteAnswer) -> Self {
+        match answer {
+            WriteAnswer::Mutated { version } => Self::Mutated { version },
+            WriteAnswer::Forwarded { stable } => Self::Forwarded { stable },
+        }
+    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ use super::error::StartError;
 const CURRENT: Format<'_> = Format {
     oldest: 14,
     upgrades: &[
-        // 15 to 23 only add commands and rows, which an older program must not meet.
+        // 15 to 24 only add commands and rows, which an older program must not meet.
+        &[],
         &[],
         &[],
         &[],

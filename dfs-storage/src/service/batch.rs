@@ -1,8 +1,7 @@
 //! Answers a batch of writes.
 
 use bytes::Bytes;
-use dfs_common::wire::batch::{BATCH_WRITES_MAX, BatchedWrite, WriteAnswer};
-use dfs_common::wire::storage::{StorageRequest, StorageResponse};
+use dfs_common::wire::storage::{BATCH_WRITES_MAX, BatchedWrite, StorageRequest, StorageResponse, WriteAnswer};
 use dfs_common::{ErrorCode, Reason, Result};
 use futures_util::future::join_all;
 

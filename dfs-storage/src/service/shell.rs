@@ -158,7 +158,7 @@ async fn send(node: &Arc<Node>, chain: &Arc<Chain>, message: Message) {
     let urgency = if is_background {
         Urgency::Background
     } else {
-        Urgency::Awaited
+        Urgency::awaited_in(&node.routing(), chain.id())
     };
     let mut answer = node.ask_with((to, urgency), &request, payload, within).await;
     if let (StorageRequest::Inventory { epoch, .. }, Ok(StorageResponse::Inventory { chunks, .. })) =

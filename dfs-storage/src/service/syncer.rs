@@ -68,16 +68,18 @@ impl Syncer {
         let thread = std::thread::Builder::new()
             .name("dfs-sync".into())
             .spawn(move || {
+                let has_backlog = || store.unsynced_bytes() >= BACKLOG_BYTES && store.fault().is_none();
                 loop {
-                    let first = match requests.recv_timeout(LOOK) {
+                    // What was written during the last sync has woken nobody.
+                    woken.store(false, Ordering::SeqCst);
+                    let pause = if has_backlog() { Duration::ZERO } else { LOOK };
+                    let first = match requests.recv_timeout(pause) {
                         Ok(first) => first,
                         Err(RecvTimeoutError::Timeout) => None,
                         Err(RecvTimeoutError::Disconnected) => break,
                     };
-                    woken.store(false, Ordering::Relaxed);
                     let begun = Instant::now();
-                    let backlog = store.unsynced_bytes() >= BACKLOG_BYTES && store.fault().is_none();
-                    if first.is_none() && backlog {
+                    if first.is_none() && has_backlog() {
                         // A failure remains as the store's fault, which every later request
                         // reports.
                         let _ = meter.watch(|| store.sync());
@@ -108,7 +110,7 @@ impl Syncer {
 
     /// Has the thread sync a backlog at once.
     pub(crate) fn note_unsynced(&self, bytes: u64) {
-        if bytes >= BACKLOG_BYTES && !self.is_woken.swap(true, Ordering::Relaxed) {
+        if bytes >= BACKLOG_BYTES && !self.is_woken.swap(true, Ordering::SeqCst) {
             let _ = self.asked.try_send(None);
         }
     }

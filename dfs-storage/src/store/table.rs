@@ -199,10 +199,8 @@ mod tests {
     fn chunks_with_the_same_hash_stay_apart() {
         let mut table = Table::default();
         let mut hashes = BTreeMap::new();
-        let chunks = (0..).map(|number| id((0, 0, number, 0)).1);
-        let twins = chunks
-            .filter_map(|chunk| Some((hashes.insert(table.hash(chunk), chunk)?, chunk)))
-            .next();
+        let mut chunks = (0..).map(|number| id((0, 0, number, 0)).1);
+        let twins = chunks.find_map(|chunk| Some((hashes.insert(table.hash(chunk), chunk)?, chunk)));
         let (one, other) = twins.unwrap();
         for chains in [(ChainId(1), ChainId(1)), (ChainId(1), ChainId(2))] {
             table.insert(chains.0, one, Entry::default().into());

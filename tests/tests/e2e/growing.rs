@@ -145,6 +145,58 @@ fn what_was_synced_without_a_word_survives_its_mount() {
 }
 
 #[test]
+fn a_users_log_in_a_volume_survives_its_mount_and_counts_exactly() {
+    let mut cluster = DevCluster::up();
+    let user = cluster.add_user("alice", &["--role", "engineer"]);
+    let volume = cluster.mount.join("volume");
+    let create = [
+        "volume",
+        "create",
+        volume.to_str().unwrap(),
+        "--bytes",
+        "1G",
+        "--owner",
+        "alice",
+    ];
+    let _ = dfs(create).expect_ok("volume create");
+    let mount = cluster.mount_as(&user);
+    let ready = cluster.local().join("ready");
+    // The second log outgrows what the volume counts in advance, again and again.
+    let script = KEPT_OPEN.split("# Small records").next().unwrap().to_owned()
+        + r#"
+files = [open(f"{mount}/log-{size}", "wb", buffering=0) for size in (100, 200_000)]
+for number in range(12):
+    for file, size in zip(files, (100, 200_000)):
+        append(file, [number], size)
+os.kill(int(os.environ["MOUNT"]), 9)
+os._exit(0)
+"#;
+    let mut writer = Command::new("python3");
+    writer.args(["-c", &script]).args([&mount.join("volume"), &ready]);
+    assert!(
+        writer
+            .env("MOUNT", cluster.pid_of_mount(&mount).to_string())
+            .status()
+            .unwrap()
+            .success()
+    );
+    for size in [100, 200_000] {
+        check(&volume.join(format!("log-{size}")), 12, size);
+    }
+    assert!(lengths_found(&cluster) > 0, "every fsync has reported its length");
+    let listed = dfs([
+        "volume",
+        "list",
+        "-o",
+        "json",
+        "--cluster",
+        cluster.config().to_str().unwrap(),
+    ])
+    .expect_ok("volume list");
+    assert!(listed.stdout.contains("2401200"), "{}", listed.stdout);
+}
+
+#[test]
 fn another_mount_sees_every_synced_record_and_its_time() {
     let mut cluster = DevCluster::up();
     let (a, b) = (cluster.mount.clone(), cluster.mount_again());

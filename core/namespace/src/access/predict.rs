@@ -12,7 +12,7 @@ use super::Checker;
 use super::view::View;
 use crate::home::Home;
 use crate::obstacle::OpResult;
-use crate::rows::{Body, InodeRow, TrashRow, XattrRow};
+use crate::rows::{Body, Growth, InodeRow, TrashRow, XattrRow};
 
 /// The inodes that a mount holds. None of them has extended attributes.
 pub trait HeldInodes {
@@ -61,7 +61,7 @@ fn outline(attributes: &Attributes, list: ListGrant) -> InodeRow {
         policy: attributes.policy,
         xattr_bytes: 0,
         hold: None,
-        growing: false,
+        growth: Growth::Reported,
         // The mount knows what the list grants for each inode, but not where the list is.
         guard: (list != ListGrant::NoList).then_some(attributes.inode),
         home: Home::Unknown,

@@ -12,7 +12,7 @@ use crate::data_ids;
 use crate::home::Home;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
-use crate::rows::{Body, InodeRow};
+use crate::rows::{Body, Growth, InodeRow};
 use crate::store::Rows;
 use crate::store::keys::Slot;
 use crate::transaction::{Transaction, Unnamed};
@@ -266,7 +266,7 @@ fn new_row<S: Rows + ?Sized>(
         policy: directory.policy,
         xattr_bytes: 0,
         hold: hold.filter(|_| tx.context.holds_in_volumes || directory.volume == VolumeId::DEFAULT),
-        growing: false,
+        growth: Growth::Reported,
         guard: directory.guard,
         home: Home::In(parent),
         volume: directory.volume,

@@ -48,7 +48,7 @@ fn may_hold<S: Rows + ?Sized>(rows: &Overlay<'_, S>, hold: Hold, row: &InodeRow)
         Some(other) if other.session != hold.session => !is_valid(rows, other)?,
         _ => true,
     };
-    Ok(is_free && row.nlink > 0 && row.xattr_bytes == 0 && !row.growing)
+    Ok(is_free && row.nlink > 0 && row.xattr_bytes == 0 && !row.is_growing())
 }
 
 /// A growing file stays held: without its hold, nobody would know that its length is uncertain.
@@ -62,7 +62,7 @@ pub(super) fn return_holds<S: Rows + ?Sized>(
         epoch,
     });
     for &inode in inodes.iter().take(HELD_TOGETHER) {
-        if let Some(mut row) = InodeRow::get(tx.rows, inode)?.filter(|row| row.hold == hold && !row.growing) {
+        if let Some(mut row) = InodeRow::get(tx.rows, inode)?.filter(|row| row.hold == hold && !row.is_growing()) {
             row.hold = None;
             tx.put_inode(inode, &row)?;
         }

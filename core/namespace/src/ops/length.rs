@@ -7,13 +7,14 @@
 
 use dfs_common::clone::Holes;
 use dfs_common::inode_rules::{drops_privileges, is_stale, length_limit_bytes, without_privileges};
+use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::namespace::{NamespaceChange, WriteCommit};
 use dfs_common::{ActorId, CutEpoch, CutKind, ErrorCode, InodeId, LastCuts, Timestamp, VolumeId};
 
 use super::xattr::drop_capability;
 use crate::obstacle::{Growing, OpError, OpResult};
 use crate::refusal::Refusal;
-use crate::rows::{Body, InodeRow};
+use crate::rows::{Body, Growth, InodeRow};
 use crate::store::{Overlay, Rows, StoreError, keys};
 use crate::transaction::{Transaction, is_valid};
 
@@ -60,7 +61,7 @@ pub(crate) fn begin_cut<S: Rows + ?Sized>(
     if kind != CutKind::Garbage && drops_privileges(tx.caller()) {
         clear_privileges(tx, inode, &mut row)?;
     }
-    row.growing = false;
+    row.growth = Growth::Reported;
     let attributes = tx.put_and_show(inode, &row)?;
     Ok(NamespaceChange::CutBegun {
         attributes,
@@ -98,7 +99,7 @@ pub(crate) fn set_length<S: Rows + ?Sized>(
     if drops_privileges(tx.caller()) {
         clear_privileges(tx, inode, &mut row)?;
     }
-    row.growing = false;
+    row.growth = Growth::Reported;
     let attributes = tx.put_and_show(inode, &row)?;
     Ok(NamespaceChange::Entry {
         attributes,
@@ -148,14 +149,17 @@ pub(crate) fn commit_to<S: Rows + ?Sized>(
         note_holes(row, Holes::Possible);
     }
     // Only a valid hold tells other sessions that the length is uncertain, so the file is marked
-    // only with one. The length that the group finds later is checked against no permission and no
-    // quota.
-    let may_grow = tx.context.user.is_none() && row.volume == VolumeId::DEFAULT;
-    row.growing = match row.hold {
-        Some(hold) if may_grow && commit.growing && matches!(row.body, Body::Regular { .. }) => {
+    // only with one. This commit stands for the later writes, in permissions and in quotas.
+    let grows = match row.hold {
+        Some(hold) if commit.growing && matches!(row.body, Body::Regular { .. }) => {
             hold.session == tx.session() && is_valid(tx.rows, hold)?
         }
         _ => false,
+    };
+    row.growth = match (grows, row.volume) {
+        (false, _) => Growth::Reported,
+        (true, VolumeId::DEFAULT) => Growth::Unbounded,
+        (true, _) => Growth::Bounded,
     };
     Ok(())
 }
@@ -180,10 +184,13 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
     let Some(mut row) = InodeRow::get(rows, found.inode)? else {
         return Ok(());
     };
-    if !row.growing || row.hold != Some(found.hold) || is_valid(rows, found.hold)? {
+    if !row.is_growing() || row.hold != Some(found.hold) || is_valid(rows, found.hold)? {
         return Ok(());
     }
-    row.growing = false;
+    let most_bytes = match std::mem::replace(&mut row.growth, Growth::Reported) {
+        Growth::Bounded => GROWTH_BYTES,
+        Growth::Reported | Growth::Unbounded => u64::MAX,
+    };
     if let Body::Regular {
         length_bytes,
         layout,
@@ -192,7 +199,10 @@ pub(crate) fn found_length<S: Rows + ?Sized>(
         ..
     } = &mut row.body
     {
-        let length = found.length_bytes.min(length_limit_bytes(layout));
+        let length = found
+            .length_bytes
+            .min(length_limit_bytes(layout))
+            .min(length_bytes.saturating_add(most_bytes));
         if length > *length_bytes {
             *length_bytes = length;
             // Nobody knows any more whether the writer left holes.

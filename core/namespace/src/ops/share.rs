@@ -11,7 +11,7 @@ use super::create::KEY_MAX_BYTES;
 use super::length::{clear_privileges, note_holes, stale_cut, write_to};
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
-use crate::rows::{BaseRow, Body};
+use crate::rows::{BaseRow, Body, Growth};
 use crate::store::{self, Rows, keys};
 use crate::transaction::Transaction;
 
@@ -72,7 +72,7 @@ pub(crate) fn share<S: Rows + ?Sized>(
     if drops_privileges(tx.caller()) {
         clear_privileges(tx, inode, &mut row)?;
     }
-    row.growing = false;
+    row.growth = Growth::Reported;
     let attributes = tx.put_and_show(inode, &row)?;
     Ok(NamespaceChange::Entry {
         attributes,

@@ -16,7 +16,7 @@ use super::snapshots::catalog::Catalog;
 use super::trail::Audit;
 use crate::home::Home;
 use crate::name_hash::NameHash;
-use crate::rows::{Body, Counters, InodeRow};
+use crate::rows::{Body, Counters, Growth, InodeRow};
 use crate::store::{self, Batch, Parents, Store, StoreError, keys};
 
 /// Totals of the group.
@@ -128,7 +128,7 @@ fn first_rows(cluster: ClusterId) -> Result<Batch, StoreError> {
         policy: dfs_common::Policy::default(),
         xattr_bytes: 0,
         hold: None,
-        growing: false,
+        growth: Growth::Reported,
         guard: None,
         home: Home::Unknown,
         volume: VolumeId::DEFAULT,

@@ -73,10 +73,15 @@ impl Session {
         self.life.borrow().host.as_deref().cloned()
     }
 
+    /// Whether the audit trail records who opens the files of this volume.
+    pub(crate) fn records_opens(&self, volume: VolumeId) -> bool {
+        volume != VolumeId::DEFAULT && self.life.borrow().recorded.lock().contains(&volume)
+    }
+
     /// Tells the leader that a caller with this uid opens the file for reading, if its volume asks
     /// for that.
     pub(crate) async fn report_open(&self, uid: u32, file: &Attributes, deadline: Instant) -> Result<()> {
-        if file.volume == VolumeId::DEFAULT || !self.life.borrow().recorded.lock().contains(&file.volume) {
+        if !self.records_opens(file.volume) {
             return Ok(());
         }
         // The group may not know the file yet.

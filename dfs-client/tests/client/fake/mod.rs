@@ -22,6 +22,7 @@ use dfs_common::chain::{ChainInfo, ChainMember, ChainTable, MemberState, NodeInf
 use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer};
 use dfs_common::conflict::ConflictEntry;
 use dfs_common::wire::namespace::*;
+use dfs_common::wire::storage::WriteAnswer;
 use dfs_common::wire::storage::*;
 use dfs_common::*;
 use dfs_crypto::certificate::CertificateAuthority;
@@ -278,10 +279,28 @@ impl Service for Storage {
     type Request = StorageRequest;
 
     async fn call(&self, request: Incoming<StorageRequest>) -> Result<Outgoing> {
-        let header = request.request;
         if self.world.lock().dead.contains(&self.me) {
             tokio::time::sleep(Duration::from_mins(1)).await;
         }
+        let mut payload = request.payload;
+        let StorageRequest::Writes(writes) = request.request else {
+            let (response, payload) = self.respond(request.request, &payload).await?;
+            return answer(&response, payload);
+        };
+        let mut answers = Vec::new();
+        for write in writes {
+            let part = payload.split_to(write.payload_bytes as usize);
+            answers.push(match self.respond(write.write.into(), &part).await?.0 {
+                StorageResponse::Failed(error) => Err(error),
+                response => Ok(WriteAnswer::of(&response).unwrap()),
+            });
+        }
+        answer(&StorageResponse::Writes(answers), Vec::new())
+    }
+}
+
+impl Storage {
+    async fn respond(&self, header: StorageRequest, payload: &[u8]) -> Result<(StorageResponse, Vec<Bytes>)> {
         let (chain, epoch) = match &header {
             StorageRequest::Mutate(mutate) => (mutate.chain, mutate.epoch),
             StorageRequest::Read { chain, epoch, .. }
@@ -305,17 +324,16 @@ impl Service for Storage {
             let mut world = self.world.lock();
             if let Some(code) = refused {
                 world.counts.stale += 1;
-                return answer(&StorageResponse::Failed(code.into()), Vec::new());
+                return Ok((StorageResponse::Failed(code.into()), Vec::new()));
             }
-            world.storage(header, &request.payload)
+            world.storage(header, payload)
         };
         while is_read && self.world.lock().hold_reads {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         match outcome {
-            Ok((response, payload)) => answer(&response, payload),
-            Err(error) if error.code == ErrorCode::Timeout => Err(error),
-            Err(error) => answer(&StorageResponse::Failed(error), Vec::new()),
+            Err(error) if error.code != ErrorCode::Timeout => Ok((StorageResponse::Failed(error), Vec::new())),
+            outcome => outcome,
         }
     }
 }

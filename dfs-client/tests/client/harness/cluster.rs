@@ -491,7 +491,7 @@ impl Cluster {
         let row: InodeRow =
             dfs_namespace::store::get(self.state.store(), &dfs_namespace::store::keys::inode(inode)).unwrap()?;
         match row.body {
-            Body::Regular { length_bytes, .. } if !row.growing => Some(length_bytes),
+            Body::Regular { length_bytes, .. } if !row.is_growing() => Some(length_bytes),
             _ => None,
         }
     }

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::service::{Ended, StorageOptions, StorageServer};
 
+mod batches;
 mod chains;
 mod liars;
 mod refusals;

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use dfs_common::errno::{EIO, ENOSPC};
+use dfs_common::errno::EIO;
 use dfs_disk::sim::Operation;
 
 use super::*;
@@ -40,77 +40,51 @@ fn made_by_writers(disk: &SimDisk, store: &ChunkStore, model: &mut Model) -> usi
 }
 
 #[test]
-fn the_next_segment_is_made_by_upkeep_and_zeroed_in_pieces() {
+fn the_next_segment_is_made_by_upkeep() {
+    for blocks in [1, 64] {
+        let disk = SimDisk::new();
+        let store = open(&disk);
+        let mut model = Model::new();
+        let before = disk.files().len();
+        store.maintain(&|_| Some(Duration::ZERO)).unwrap();
+        assert_eq!(disk.files().len(), before, "nothing is written");
+        write(&store, &mut model, 0, blocks);
+        store.maintain(&|_| Some(Duration::ZERO)).unwrap();
+        assert_eq!(disk.files().len(), before + 1);
+        assert_eq!(made_by_writers(&disk, &store, &mut model), 0, "it was there");
+        store.sync().unwrap();
+        drop(store);
+        assert_eq!(contents(&open(&disk)), model);
+    }
+}
+
+#[test]
+fn zeros_are_written_ahead_of_small_records_only() {
+    for (blocks, expected) in [(1, 0), (64, 0xff)] {
+        let disk = SimDisk::new();
+        let store = open(&disk);
+        let segment = dfs_disk::Disk::open(&disk, "segment-00000000").unwrap();
+        // Beyond the record, as if the segment had been used before.
+        let at = u64::from(blocks + 8) * 4096;
+        segment.write_at(at, &[&[0xff]]).unwrap();
+        write(&store, &mut Model::new(), 0, blocks);
+        assert_eq!(segment.read_vec(at, 1).unwrap(), [expected]);
+    }
+}
+
+#[test]
+fn a_failed_write_of_zeros_poisons_the_store() {
     let disk = SimDisk::new();
     let store = open(&disk);
-    let mut model = Model::new();
-    let pieces = Cell::new(0);
-    let count = |_: Duration| {
-        pieces.set(pieces.get() + 1);
-        Some(Duration::ZERO)
+    let op = Op::Write {
+        chunk: 0,
+        first: 0,
+        blocks: 1,
+        last: 4096,
     };
-    let before = disk.files().len();
-    store.maintain(&count).unwrap();
-    assert_eq!((disk.files().len(), pieces.get()), (before, 0), "nothing is written");
-    write(&store, &mut model, 0, 1);
-    store.maintain(&count).unwrap();
-    assert_eq!((disk.files().len(), pieces.get()), (before + 1, 4));
-    assert_eq!(made_by_writers(&disk, &store, &mut model), 0, "it was there");
-    store.sync().unwrap();
-    drop(store);
-    assert_eq!(contents(&open(&disk)), model);
-}
-
-#[test]
-fn under_a_stream_the_next_segment_is_made_but_not_zeroed() {
-    let disk = SimDisk::new();
-    let store = open(&disk);
-    let mut model = Model::new();
-    write(&store, &mut model, 0, 64);
-    let before = disk.files().len();
-    store.maintain(&|_| panic!("a piece was zeroed")).unwrap();
-    assert_eq!(disk.files().len(), before + 1);
-    assert_eq!(made_by_writers(&disk, &store, &mut model), 0);
-    assert_eq!(contents(&store), model);
-}
-
-#[test]
-fn zeroing_ends_when_a_stream_begins() {
-    let disk = SimDisk::new();
-    let store = open(&disk);
-    let model = std::cell::RefCell::new(Model::new());
-    write(&store, &mut model.borrow_mut(), 0, 1);
-    let pieces = Cell::new(0);
-    let stream = |_: Duration| {
-        pieces.set(pieces.get() + 1);
-        write(&store, &mut model.borrow_mut(), pieces.get(), 64);
-        Some(Duration::ZERO)
-    };
-    let before = disk.files().len();
-    store.maintain(&stream).unwrap();
-    assert_eq!((disk.files().len(), pieces.get()), (before + 1, 1));
-    assert_eq!(contents(&store), model.into_inner());
-}
-
-#[test]
-fn a_segment_that_can_not_be_zeroed_is_used_as_it_is() {
-    let disk = SimDisk::new();
-    let store = open(&disk);
-    let mut model = Model::new();
-    write(&store, &mut model, 0, 1);
-    let before = disk.files().len();
-    disk.fail(Operation::Write, 0, ENOSPC);
-    store.maintain(&|_| Some(Duration::ZERO)).unwrap();
-    disk.heal();
-    assert!(store.fault().is_none());
-    assert_eq!(disk.files().len(), before + 1);
-    assert_eq!(made_by_writers(&disk, &store, &mut model), 0);
-    disk.fail(Operation::Sync, 0, EIO);
-    assert!(store.maintain(&|_| Some(Duration::ZERO)).is_err());
-    assert!(
-        store.fault().is_some(),
-        "after a failed sync, the contents of the disk are unknown"
-    );
+    disk.fail(Operation::Write, 0, EIO);
+    assert!(step(&store, &mut Model::new(), &op, 0).is_err());
+    assert!(store.fault().is_some());
 }
 
 #[test]

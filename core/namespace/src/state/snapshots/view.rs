@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use dfs_common::{InodeId, Snapshot, SnapshotId};
 
 use super::saved::{SAVED_KINDS, Saved};
-use crate::rows::{Body, InodeRow};
+use crate::rows::{Body, Growth, InodeRow};
 use crate::state::machine::State;
 use crate::state::rows::PAGE_ROWS;
 use crate::store::{self, Row, Rows, Store, StoreError, keys};
@@ -91,8 +91,8 @@ impl<S: Store> Rows for AsOf<'_, S> {
         };
         let mut row: InodeRow = store::decode(key, value)?;
         // The length of a file that was left growing must be found for the snapshot too.
-        if saved.is_some() || !row.growing {
-            (row.hold, row.growing) = (None, false);
+        if saved.is_some() || !row.is_growing() {
+            (row.hold, row.growth) = (None, Growth::Reported);
         }
         // Directories above the volume are those of the present.
         if let (

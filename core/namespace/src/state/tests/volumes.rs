@@ -1,10 +1,12 @@
 //! Volumes count what they contain, keep their limits, and have a border.
 
-use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode, WriteCommit};
-use dfs_common::{CutEpoch, ErrorCode, InodeId, SessionId, VolumeId, VolumeLimits, VolumeUsage};
+use dfs_common::units::GROWTH_BYTES;
+use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode, StatFs, WriteCommit};
+use dfs_common::{CutEpoch, ErrorCode, Hold, InodeId, SessionId, VolumeId, VolumeLimits, VolumeUsage};
 
 use crate::command::{CommandKind, Outcome};
-use crate::testing::{Bench, name};
+use crate::obstacle::{Growing, Obstacle};
+use crate::testing::{Bench, create_op, name};
 
 const FIRST: VolumeId = VolumeId::FIRST;
 
@@ -170,4 +172,36 @@ fn a_volume_has_a_border() {
     bench.rmdir(volume, "inside").unwrap();
     bench.rmdir(full, "volume").unwrap();
     assert!(bench.state.volumes().unwrap().is_empty(), "it ends with its directory");
+}
+
+#[test]
+fn a_growing_file_counts_in_advance_and_is_found_no_longer_than_that() {
+    for (found, expected) in [(5_000, 5_000), (u64::MAX, 100 + GROWTH_BYTES)] {
+        let mut bench = Bench::new();
+        let volume = bench.mkdir(InodeId::ROOT, "volume").unwrap().inode;
+        set(&mut bench, volume, Some(10 * GROWTH_BYTES), None).unwrap();
+        let reserved = bench.reserve(InodeId(0));
+        let (session, epoch, inode) = (bench.session, reserved.epoch, reserved.first);
+        let create = bench.told(create_op(volume, "log"), epoch, Some(inode));
+        bench.send(create).unwrap();
+        for (growing, counted) in [(true, 100 + GROWTH_BYTES), (false, 100), (true, 100 + GROWTH_BYTES)] {
+            let commit = WriteCommit { growing, ..commit(100) };
+            let request = bench.told(NamespaceOp::CommitWrite { inode, commit }, epoch, None);
+            bench.send(request).unwrap();
+            assert_eq!(usage(&bench).0, counted);
+        }
+        bench.submit(CommandKind::Release(Hold { session, epoch }));
+        let read = [NamespaceRead::GetAttributes { inode }];
+        let Err(Obstacle::Growing(left)) = bench.state.read(session, &read, StatFs::default()) else {
+            panic!("its length is not in doubt");
+        };
+        bench.submit(CommandKind::FoundLength(Growing {
+            length_bytes: found,
+            ..left
+        }));
+        assert_eq!(
+            (bench.stat(inode).unwrap().length_bytes, usage(&bench).0),
+            (expected, expected)
+        );
+    }
 }
