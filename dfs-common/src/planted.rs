@@ -63,7 +63,6 @@ bugs! {
         BehindServed = "a read at ONE may be older than what its client has seen";
         PendingAllShown = "a read at ONE returns a write at ALL before every member has it";
         StableEarly = "a member drops mutations that a later member does not have yet";
-        PromotedUnsynced = "a synced write counts on a member that got it as the tail";
         SyncAlone = "a sync at QUORUM reaches only one disk";
         RestUnheeded = "a head forgets that its chain rests";
         RestUnflushed = "a chain rests before its disks have everything";

@@ -34,7 +34,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("dfs-http", &["dfs-common", "dfs-crypto"]),
     ("dfs-metrics", &["dfs-common"]),
     ("dfs-tasks", &["dfs-common"]),
-    ("dfs-disk", &["dfs-common", "dfs-metrics"]),
+    ("dfs-disk", &["dfs-common", "dfs-metrics", "dfs-tasks"]),
     (
         "dfs-net",
         &["dfs-common", "dfs-bft", "dfs-crypto", "dfs-metrics", "dfs-tasks"],

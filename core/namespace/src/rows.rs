@@ -21,11 +21,27 @@ use crate::store::{self, Rows, StoreError, keys};
 ///
 /// Up to metadata format 23 this was a `bool`, with the same bytes for the first two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "u8", try_from = "u8")]
 pub enum Growth {
     Reported,
     Unbounded,
     /// By at most `GROWTH_BYTES`, which its volume counts in advance.
     Bounded,
+}
+
+impl From<Growth> for u8 {
+    fn from(growth: Growth) -> Self {
+        growth as Self
+    }
+}
+
+impl TryFrom<u8> for Growth {
+    type Error = &'static str;
+
+    fn try_from(byte: u8) -> Result<Self, Self::Error> {
+        let known = [Self::Reported, Self::Unbounded, Self::Bounded];
+        known.get(usize::from(byte)).copied().ok_or("unknown kind of growth")
+    }
 }
 
 /// Everything about an inode except its names and extended attributes.

@@ -177,12 +177,15 @@ impl ReplicaCore {
 
 #[cfg(test)]
 mod tests {
-    use dfs_common::wire::storage::{FileRuns, StorageResponse};
+    use bytes::Bytes;
+    use dfs_common::wire::storage::{FileRuns, MutateRequest, Mutation, StorageResponse};
     use dfs_common::{
         BlockIndex, ChainId, ChainInfo, ChainMember, ChunkId, ChunkIndex, ChunkVersion, CutEpoch, DataId, Epoch,
-        ErrorCode, HybridClock, MemberState, RequestId, Rest, SessionId, StorageId, Timestamp,
+        ErrorCode, HybridClock, Level, MemberState, RequestId, Rest, SequenceNumber, SessionId, StorageId, Timestamp,
+        VolumeId,
     };
 
+    use super::super::effect::{StoreWork, Then};
     use super::super::types::{Answer, WaiterId};
     use super::*;
 
@@ -260,6 +263,19 @@ mod tests {
         }
     }
 
+    fn configure(epoch: u64, serving: &[u32]) -> Input {
+        let member = |&node| ChainMember::new(StorageId(node), MemberState::Serving);
+        Input::Configure(ChainInfo {
+            id: ChainId(1),
+            epoch: Epoch(epoch),
+            settled: true,
+            rest: Rest::default(),
+            headed: Epoch(1),
+            revived: Epoch(1),
+            members: serving.iter().map(member).collect(),
+        })
+    }
+
     fn file_end(waiter: u64) -> Input {
         Input::FileEnd {
             epoch: Epoch(1),
@@ -282,20 +298,7 @@ mod tests {
     #[test]
     fn a_chain_whose_disk_failed_elsewhere_says_nothing_more() {
         let mut core = ReplicaCore::new(ChainId(1), StorageId(1));
-        let config = ChainInfo {
-            id: ChainId(1),
-            epoch: Epoch(1),
-            settled: true,
-            rest: Rest::default(),
-            headed: Epoch(1),
-            revived: Epoch(1),
-            members: vec![ChainMember {
-                node: StorageId(1),
-                state: MemberState::Serving,
-                complete_until: Epoch(0),
-            }],
-        };
-        core.step(now(false), Input::Configure(config), &Empty);
+        core.step(now(false), configure(1, &[1]), &Empty);
         let served = answers(&core.step(now(false), file_end(1), &Empty));
         assert!(
             matches!(served[..], [Ok(Answer::Response(StorageResponse::FileEnd { .. }))]),
@@ -308,5 +311,62 @@ mod tests {
             "{effects:?}"
         );
         assert_eq!(answers(&effects), [Err(ErrorCode::Poisoned)]);
+    }
+
+    /// The third member got the write without its sync, and acknowledges it again from memory.
+    #[test]
+    fn a_synced_write_waits_for_the_disk_of_a_promoted_member() {
+        let mut core = ReplicaCore::new(ChainId(1), StorageId(1));
+        let mut step = |input| core.step(now(false), input, &Empty);
+        step(configure(1, &[1, 2, 3]));
+        let request = MutateRequest {
+            chain: ChainId(1),
+            epoch: Epoch(1),
+            chunk: ChunkId::new(DataId::numbered(7), ChunkIndex(0)),
+            id: RequestId {
+                session: SessionId(1),
+                channel: 0,
+                sequence: SequenceNumber(1),
+            },
+            level: Level::Quorum,
+            sync: true,
+            uncut_since: None,
+            cut: CutEpoch::NONE,
+            mutation: Mutation::Remove,
+            volume: VolumeId::DEFAULT,
+            warrant: None,
+        };
+        let mut effects = step(Input::Mutate {
+            waiter: WaiterId(1),
+            request,
+            payload: Bytes::new(),
+        });
+        effects.extend(step(configure(2, &[1, 3])));
+        let mut syncs = Vec::new();
+        while let Some(effect) = effects.pop() {
+            let input = match effect {
+                Effect::Store(StoreWork::Apply { ticket, .. }) => Input::Applied { ticket, result: Ok(()) },
+                Effect::Store(StoreWork::Sync { ticket }) => Input::Synced { ticket, result: Ok(()) },
+                Effect::Send(message) if message.to == StorageId(3) => match message.then {
+                    Then::Forwarded(ticket) => Input::Forwarded {
+                        ticket,
+                        result: Ok(true),
+                    },
+                    Then::Done(ticket) => {
+                        syncs.push(Input::ForwardDone { ticket, result: Ok(()) });
+                        continue;
+                    }
+                    other => panic!("{other:?}"),
+                },
+                Effect::Answer { answer, .. } => panic!("answered before the sync: {answer:?}"),
+                _ => continue,
+            };
+            effects.extend(step(input));
+        }
+        let answered = answers(&syncs.into_iter().flat_map(step).collect::<Vec<_>>());
+        assert!(
+            matches!(answered[..], [Ok(Answer::Response(StorageResponse::Mutated { .. }))]),
+            "{answered:?}"
+        );
     }
 }

@@ -471,7 +471,7 @@ impl ReplicaCore {
             let near = level != Level::All && !entry.everywhere;
             let predecessor = stable || (near && entry.has(Level::One));
             // A member that did not count in an earlier epoch has it without a sync.
-            let lacks_sync = entry.request.sync && version.epoch < epoch && !planted::is(Bug::PromotedUnsynced);
+            let lacks_sync = entry.request.sync && version.epoch < epoch;
             let mut early = false;
             entry.waiters.retain(|waiter| match waiter {
                 Waiter::Client(waiter) if client && lacks_sync => {

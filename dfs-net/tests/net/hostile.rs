@@ -1,6 +1,6 @@
 //! Input that no honest peer sends.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -182,12 +182,13 @@ async fn who_does_not_read_his_answers_fills_no_servers_memory() {
 
 /// Passes a caller's packets on to the server, and of the answers only the requests to prove the
 /// address. So every handshake stalls. Returns how many the server begins within `time` of the
-/// first. A slow machine may take longer than that to begin any.
+/// first one's request. A slow machine may take longer than that to begin any.
 ///
 /// The caller gives up after a while and says so. That is not passed on, since it frees a place.
 async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration) -> std::io::Result<usize> {
     let (mut packet, mut caller, mut begun) = (vec![0; 65_536], None, HashSet::new());
     let mut end = tokio::time::Instant::now() + Duration::from_secs(10);
+    let mut asked = HashMap::new();
     while let Ok(received) = tokio::time::timeout_at(end, relay.recv_from(&mut packet)).await
         && tokio::time::Instant::now() < end
     {
@@ -196,7 +197,9 @@ async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration
             caller = Some(from);
             // Its own connection id follows that of the server.
             let own = &packet[6 + usize::from(packet[5])..];
-            if !begun.contains(&own[1..=usize::from(own[0])]) {
+            let own = &own[1..=usize::from(own[0])];
+            if !begun.contains(own) {
+                asked.entry(own.to_vec()).or_insert_with(tokio::time::Instant::now);
                 relay.send_to(&packet[..size], server).await?;
             }
         } else if let Some(caller) = caller
@@ -205,9 +208,10 @@ async fn stall(relay: &tokio::net::UdpSocket, server: SocketAddr, time: Duration
             // A Retry packet (RFC 9000, 17.2.5).
             relay.send_to(&packet[..size], caller).await?;
         } else if packet[0] & 0b1000_0000 != 0 {
-            end = end.min(tokio::time::Instant::now() + time);
             // The caller's connection id.
-            begun.insert(packet[6..][..usize::from(packet[5])].to_vec());
+            let own = &packet[6..][..usize::from(packet[5])];
+            end = end.min(asked[own] + time);
+            begun.insert(own.to_vec());
         }
     }
     Ok(begun.len())

@@ -126,16 +126,17 @@ async fn a_thousand_requests_at_once_and_an_error() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_and_storage_nodes_close_connections_that_they_do_not_use() {
+async fn unused_connections_are_closed_except_within_a_group() {
     let ca = authority(1);
     let (server, _) = server(&ca).await;
     let idle = endpoint(&ca, Role::Client, 7).await;
     let waiting = endpoint(&ca, Role::Client, 8).await;
     let storage = endpoint(&ca, Role::Storage, 1).await;
     let keys = endpoint(&ca, Role::Keys, 1).await;
-    let [idle, waiting, storage, keys] =
-        [&idle, &waiting, &storage, &keys].map(|from| from.peer(META_1, server.local_address()));
-    for peer in [&idle, &storage, &keys] {
+    let meta = endpoint(&ca, Role::Meta, 2).await;
+    let [idle, waiting, storage, keys, meta] =
+        [&idle, &waiting, &storage, &keys, &meta].map(|from| from.peer(META_1, server.local_address()));
+    for peer in [&idle, &storage, &keys, &meta] {
         let answer = peer.call::<_, String>(Lane::Control, &"word", &[], 5 * SECOND).await;
         answer.unwrap();
     }
@@ -144,7 +145,7 @@ async fn clients_and_storage_nodes_close_connections_that_they_do_not_use() {
         .await;
     // The server has the same deadline, and may report it first.
     assert_eq!(Error::from(answer.unwrap_err()).code, ErrorCode::Timeout);
-    assert!(!idle.is_connected() && !storage.is_connected() && keys.is_connected());
+    assert!(!idle.is_connected() && !storage.is_connected() && !keys.is_connected() && meta.is_connected());
     let answer = idle.call::<_, String>(Lane::Control, &"word", &[], 5 * SECOND).await;
     assert_eq!(answer.unwrap().0, "word from client-7");
 }

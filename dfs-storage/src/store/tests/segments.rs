@@ -1,6 +1,5 @@
 //! Tests how segments are created ahead of need, and given back when the store is at rest.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use dfs_common::errno::EIO;
@@ -54,7 +53,7 @@ fn the_next_segment_is_made_by_upkeep() {
         assert_eq!(made_by_writers(&disk, &store, &mut model), 0, "it was there");
         store.sync().unwrap();
         drop(store);
-        assert_eq!(contents(&open(&disk)), model);
+        assert_eq!(contents(&open(&disk.image(dfs_disk::sim::Image::Power))), model);
     }
 }
 
@@ -85,27 +84,6 @@ fn a_failed_write_of_zeros_poisons_the_store() {
     disk.fail(Operation::Write, 0, EIO);
     assert!(step(&store, &mut Model::new(), &op, 0).is_err());
     assert!(store.fault().is_some());
-}
-
-#[test]
-fn a_step_that_ends_between_two_pieces_leaves_a_good_segment() {
-    let disk = SimDisk::new();
-    let store = open(&disk);
-    let mut model = Model::new();
-    write(&store, &mut model, 0, 1);
-    let before = disk.files().len();
-    let pieces = Cell::new(0);
-    let end = |_: Duration| {
-        pieces.set(pieces.get() + 1);
-        None
-    };
-    store.maintain(&end).unwrap();
-    assert_eq!((disk.files().len(), pieces.get()), (before + 1, 1));
-    assert_eq!(made_by_writers(&disk, &store, &mut model), 0);
-    store.sync().unwrap();
-    drop(store);
-    let after_power_cut = disk.image(dfs_disk::sim::Image::Power);
-    assert_eq!(contents(&open(&after_power_cut)), model);
 }
 
 /// The space of removed chunks returns to the disk once nobody writes, even if the disk is large.

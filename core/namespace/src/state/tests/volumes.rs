@@ -182,7 +182,9 @@ fn a_growing_file_counts_in_advance_and_is_found_no_longer_than_that() {
         set(&mut bench, volume, Some(10 * GROWTH_BYTES), None).unwrap();
         let reserved = bench.reserve(InodeId(0));
         let (session, epoch, inode) = (bench.session, reserved.epoch, reserved.first);
-        let create = bench.told(create_op(volume, "log"), epoch, Some(inode));
+        let mut create = create_op(volume, "log");
+        create.new_key().unwrap().1.volume = FIRST;
+        let create = bench.told(create, epoch, Some(inode));
         bench.send(create).unwrap();
         for (growing, counted) in [(true, 100 + GROWTH_BYTES), (false, 100), (true, 100 + GROWTH_BYTES)] {
             let commit = WriteCommit { growing, ..commit(100) };
