@@ -195,8 +195,10 @@ impl AsyncUdpSocket for Sieved {
         self.socket.max_transmit_segments()
     }
 
+    /// quinn sizes each receive buffer as this many of the largest datagrams, 128 MiB in all with
+    /// the socket's own figure. The kernel merges at most 64 KiB, a little more than one of those.
     fn max_receive_segments(&self) -> usize {
-        self.socket.max_receive_segments()
+        self.socket.max_receive_segments().min(2)
     }
 
     fn may_fragment(&self) -> bool {

@@ -7,7 +7,7 @@ use dfs_common::clone::BaseId;
 use dfs_common::{ChunkId, ChunkVersion, LiveSnapshots, SnapshotId, VolumeId};
 
 use crate::chunks::chunk_id;
-use crate::schedule::CHUNKS;
+use crate::schedule::{CHUNKS, DOOMED};
 
 /// For each generation in which a chunk has changed, the values of its blocks before that.
 pub(crate) type Frozen = Vec<(SnapshotId, Vec<u64>)>;
@@ -37,7 +37,7 @@ impl Snapshots {
         let (of_files, of_volume): (Vec<SnapshotId>, Vec<SnapshotId>) =
             self.present.iter().partition(|id| id.0 % 2 == 0);
         let bases = of_files.into_iter().flat_map(|snapshot| {
-            (0..CHUNKS).map(move |chunk| BaseId {
+            (0..CHUNKS + DOOMED).map(move |chunk| BaseId {
                 data: chunk_id(chunk).data,
                 snapshot,
             })

@@ -19,6 +19,9 @@ fn every_planted_bug_is_found() {
         let mut seeds = known.into_iter().chain(1..=SEEDS);
         let found = seeds.find(|&seed| run(&Schedule::draw(seed), Log::Off).violation.is_some());
         assert!(found.is_some(), "no seed finds that {}", bug.name());
+        plant(None);
+        let without = found.and_then(|seed| run(&Schedule::draw(seed), Log::Off).violation);
+        assert_eq!(without, None, "seed {found:?} fails without a planted bug");
         if found != known {
             println!(
                 "write this into tests/sim/planted.txt: {name}{}",
