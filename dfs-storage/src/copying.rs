@@ -34,7 +34,8 @@ pub struct Copying {
     /// The first block that is not read yet.
     first: u32,
     size_bytes: u64,
-    begun: bool,
+    attempt: u64,
+    parts_sent: u32,
     /// The part that was read last. It is sent only when the next one has been read, so that the
     /// last part with blocks can be marked as the final one.
     ready: Option<Blocks>,
@@ -62,7 +63,7 @@ pub enum Part {
 
 impl Copying {
     #[must_use]
-    pub fn new(store: &ChunkStore, chunk: ChunkId, part_blocks: u32) -> Self {
+    pub fn new(store: &ChunkStore, chunk: ChunkId, part_blocks: u32, attempt: u64) -> Self {
         let (memory, mut kept) = store.history(chunk);
         if planted::is(Bug::CopyWithoutPins) {
             kept.clear();
@@ -75,7 +76,8 @@ impl Copying {
             part_blocks,
             first: 0,
             size_bytes: 0,
-            begun: false,
+            attempt,
+            parts_sent: 0,
             ready: None,
             finished: false,
         }
@@ -110,12 +112,14 @@ impl Copying {
     fn part(&mut self, Blocks { pin, runs, payload }: Blocks, memory: Option<ChunkMemory>) -> Part {
         self.size_bytes += payload.len() as u64;
         let part = InstallPart {
-            begin: !std::mem::replace(&mut self.begun, true),
+            attempt: self.attempt,
+            number: self.parts_sent,
             done: memory.is_some(),
             runs,
             memory: memory.unwrap_or_default(),
             pin,
         };
+        self.parts_sent += 1;
         Part::ToSend(part, payload)
     }
 

@@ -145,7 +145,7 @@ pub fn execute(store: &ChunkStore, chain: ChainId, work: StoreWork) -> Input {
             payload,
         } => {
             let install = || {
-                if part.begin {
+                if part.number == 0 {
                     store.install_begin(chain, chunk)?;
                 }
                 if !part.runs.is_empty() {

@@ -43,7 +43,7 @@ impl ReplicaCore {
         if let Err(error) = admitted {
             return self.refuse(sender.waiter, error);
         }
-        self.intake.begin_part(chunk, version);
+        self.intake.begin_part(chunk, version, &part);
         let copied = part.done.then_some(version);
         let ticket = self.ticket(Purpose::Install(sender.waiter, chunk, copied));
         self.effects.push(Effect::Store(StoreWork::Install {

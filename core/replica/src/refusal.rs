@@ -133,7 +133,7 @@ pub(super) enum Refusal {
     BeingWritten(ChunkId),
     #[error("chunk {chunk} is already newer here than {copied}")]
     CopyTooOld { chunk: ChunkId, copied: ChunkVersion },
-    #[error("chunk {chunk}: a part of a copy at {copied} arrived without its first part")]
+    #[error("chunk {chunk}: a part of a copy at {copied} does not follow the part before it")]
     CopyNotBegun { chunk: ChunkId, copied: ChunkVersion },
 }
 

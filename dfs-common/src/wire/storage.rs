@@ -267,8 +267,10 @@ pub enum StorageRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstallPart {
-    /// First part: discard any staged copy and start a new one.
-    pub begin: bool,
+    /// The sender's attempt to copy the chunk. Parts of an earlier one may still arrive.
+    pub attempt: u64,
+    /// The place among the parts of this attempt. Part 0 discards any staged copy.
+    pub number: u32,
     /// Last part: the staged copy replaces the chunk. On disk it is ordered after the data that it
     /// replaces.
     pub done: bool,

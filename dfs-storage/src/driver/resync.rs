@@ -16,7 +16,7 @@ use crate::copying::{Copying, Part};
 use crate::member_store;
 
 #[derive(Debug, thiserror::Error)]
-#[error("chain {0} left epoch {1} while its chunks were listed")]
+#[error("chain {0} left epoch {1} while its chunks were listed or copied")]
 struct EpochOver(ChainId, Epoch);
 
 impl Reason for EpochOver {
@@ -67,8 +67,12 @@ impl<C> Driver<C> {
         let chunk = copy.chunk;
         let copying = copy
             .copying
-            .get_or_insert_with(|| Copying::new(&self.store, chunk, S::PART_BLOCKS));
+            .get_or_insert_with(|| Copying::new(&self.store, chunk, S::PART_BLOCKS, copy.ticket.0));
         let next = copying.next(&self.store);
+        // A later epoch does not keep mutations away from the chunk.
+        if chain.epoch() > copy.epoch {
+            return Err(EpochOver(chain.id(), copy.epoch).into());
+        }
         let (part, payload) = match next.inspect_err(|error| note_damage(shell, chunk, error))? {
             Part::ToSend(part, payload) => (part, payload),
             Part::NoMore(report) => return Ok(CopyStep::Done(report)),

@@ -192,7 +192,8 @@ async fn the_tail_cannot_take_a_good_copy_from_a_returning_member() {
     cluster.meta.set(3, MemberState::Syncing);
     let (chain, epoch) = (CHAIN, cluster.chain().epoch);
     let part = InstallPart {
-        begin: true,
+        attempt: 1,
+        number: 0,
         done: true,
         pin: None,
         runs: Vec::new(),

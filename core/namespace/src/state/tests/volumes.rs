@@ -1,7 +1,9 @@
 //! Volumes count what they contain, keep their limits, and have a border.
 
 use dfs_common::units::GROWTH_BYTES;
-use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceOp, NamespaceRead, RenameMode, StatFs, WriteCommit};
+use dfs_common::wire::namespace::{
+    NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, RenameMode, StatFs, WriteCommit,
+};
 use dfs_common::{CutEpoch, ErrorCode, Hold, InodeId, SessionId, VolumeId, VolumeLimits, VolumeUsage};
 
 use crate::command::{CommandKind, Outcome};
@@ -185,7 +187,11 @@ fn a_growing_file_counts_in_advance_and_is_found_no_longer_than_that() {
         let mut create = create_op(volume, "log");
         create.new_key().unwrap().1.volume = FIRST;
         let create = bench.told(create, epoch, Some(inode));
-        bench.send(create).unwrap();
+        let created = bench.submit(CommandKind::CheckedChange(create));
+        assert!(matches!(
+            created,
+            Outcome::Change(Ok(NamespaceChange::Entry { held: true, .. }))
+        ));
         for (growing, counted) in [(true, 100 + GROWTH_BYTES), (false, 100), (true, 100 + GROWTH_BYTES)] {
             let commit = WriteCommit { growing, ..commit(100) };
             let request = bench.told(NamespaceOp::CommitWrite { inode, commit }, epoch, None);
