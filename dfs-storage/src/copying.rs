@@ -33,6 +33,8 @@ pub struct Copying {
     part_blocks: u32,
     /// The first block that is not read yet.
     first: u32,
+    /// From here on the chunk has only holes, which one read covers.
+    end: u32,
     size_bytes: u64,
     attempt: u64,
     parts_sent: u32,
@@ -68,6 +70,7 @@ impl Copying {
         if planted::is(Bug::CopyWithoutPins) {
             kept.clear();
         }
+        let last = store.state(chunk).and_then(|state| state.runs.last().copied());
         Self {
             memory,
             kept: kept.into(),
@@ -75,6 +78,7 @@ impl Copying {
             version: store.version(chunk),
             part_blocks,
             first: 0,
+            end: last.map_or(0, |run| run.first.0 + run.blocks),
             size_bytes: 0,
             attempt,
             parts_sent: 0,
@@ -126,7 +130,10 @@ impl Copying {
     /// Reads the next blocks that are not all holes.
     fn read(&mut self, store: &ChunkStore) -> Result<Option<Blocks>> {
         while self.first < MAX_CHUNK_BLOCKS {
-            let blocks = self.part_blocks.min(MAX_CHUNK_BLOCKS - self.first);
+            let mut blocks = MAX_CHUNK_BLOCKS - self.first;
+            if self.first < self.end {
+                blocks = blocks.min(self.part_blocks);
+            }
             let ChunkRead { runs, payload, .. } =
                 self.unchanged(store.read(self.chunk, BlockIndex(self.first), blocks)?)?;
             self.first += blocks;
