@@ -90,9 +90,14 @@ async fn a_chain_loses_a_member_and_gets_it_back() {
             n += 1;
             assert!(n < 20_000, "never in sync");
         }
-        let expected = cluster.chunks(2).await;
+        let expected = cluster.chunks(cluster.chain().head().unwrap().0).await;
         assert!(expected.len() > 40);
-        for other in [1, 3] {
+        for other in 1..=3 {
+            // QUORUM does not wait for the third member.
+            let start = Instant::now();
+            while cluster.chunks(other).await != expected && start.elapsed() < Duration::from_secs(5) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
             assert_eq!(cluster.chunks(other).await, expected, "storage-{other} differs");
         }
     }
@@ -188,10 +193,12 @@ async fn rot_of_any_member_is_mended_from_the_others() {
     let mut cluster = Cluster::start().await;
     for data in 1..=4 {
         let value = 0x70 + data as u8;
-        cluster
+        let version = cluster
             .mutate(data, chunk(data), write(0, 4, vec![]), value, true)
             .await
             .unwrap();
+        // QUORUM does not wait for the third member.
+        cluster.read(StorageId(3), chunk(data), version).await;
     }
     // Damage one member at a time.
     for node in 1..=3 {
