@@ -2,6 +2,8 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -179,7 +181,7 @@ pub(super) struct Bounded {
     patience: Patience,
     chunks: Option<Chunks>,
     /// The client sends nothing before it is asked to.
-    is_withheld: bool,
+    is_withheld: Arc<AtomicBool>,
 }
 
 impl Bounded {
@@ -195,8 +197,13 @@ impl Bounded {
                 is_signed: !kind.starts_with(b"UNSIGNED"),
                 ..Chunks::default()
             }),
-            is_withheld: headers.contains_key(hyper::header::EXPECT),
+            is_withheld: Arc::new(headers.contains_key(hyper::header::EXPECT).into()),
         }
+    }
+
+    /// True as long as the client waits for a `100 Continue`.
+    pub(super) fn withheld(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_withheld)
     }
 }
 
@@ -206,7 +213,10 @@ impl Body for Bounded {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let this = self.get_mut();
-        this.is_withheld = false;
+        // hyper sends no `100 Continue` for an empty body.
+        if this.incoming.as_ref().is_some_and(|it| !it.is_end_stream()) {
+            this.is_withheld.store(false, Ordering::Relaxed);
+        }
         while let Some(incoming) = &mut this.incoming {
             let frame = match Pin::new(incoming).poll_frame(context) {
                 Poll::Pending => return this.patience.poll_over(context).map(|error| Some(Err(error))),
@@ -240,7 +250,7 @@ impl Drop for Bounded {
         if let Some(mut incoming) = self
             .incoming
             .take()
-            .filter(|it| !it.is_end_stream() && !self.is_withheld)
+            .filter(|it| !it.is_end_stream() && !self.is_withheld.load(Ordering::Relaxed))
         {
             tokio::spawn(timeout(DISCARD_TIME, async move {
                 while let Some(Ok(_)) = incoming.frame().await {}

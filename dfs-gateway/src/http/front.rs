@@ -128,10 +128,10 @@ impl Front {
             _ => {}
         }
         let operation = self.operation(&request);
-        // hyper sends no `100 Continue` for an empty body, and botocore then misreads the next
-        // answer.
-        let is_last =
-            request.headers().contains_key(hyper::header::EXPECT) && hyper::body::Body::is_end_stream(request.body());
+        let (head, body) = request.into_parts();
+        let body = Bounded::new(body, &head.headers);
+        let withheld = body.withheld();
+        let request = Request::from_parts(head, body);
         let span = Span::request(
             operation.name(),
             About::default(),
@@ -160,6 +160,9 @@ impl Front {
             amend(&mut response, "\"</ETag>", "</ETag>");
         }
         let headers = response.headers_mut();
+        // Without a `100 Continue`, nobody knows whether the body still comes, and hyper closes the
+        // connection. A client that is not told so sends its next request into it.
+        let is_last = withheld.load(Ordering::Relaxed);
         headers.extend(is_last.then(|| (hyper::header::CONNECTION, HeaderValue::from_static("close"))));
         // A page in a bucket must not run as a page of the gateway.
         headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
@@ -198,7 +201,7 @@ impl Front {
         }
     }
 
-    async fn with_cors(&self, request: Request<Incoming>) -> Response<Body> {
+    async fn with_cors(&self, request: Request<Bounded>) -> Response<Body> {
         let (headers, is_preflight) = (request.headers(), request.method() == Method::OPTIONS);
         let method =
             header(headers, ACCESS_CONTROL_REQUEST_METHOD).or((!is_preflight).then(|| request.method().as_str()));
@@ -236,9 +239,9 @@ impl Front {
         response
     }
 
-    async fn call(&self, request: Request<Incoming>) -> S3Result<Response<Body>> {
+    async fn call(&self, request: Request<Bounded>) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
-        let body = Body::http_body(Bounded::new(body, &head.headers));
+        let body = Body::http_body(body);
 
         guard_customer_keys(&mut head, &self.options)?;
         let scheme = header(&head.headers, AUTHORIZATION).and_then(|it| it.split_once(' '));

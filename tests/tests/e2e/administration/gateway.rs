@@ -144,7 +144,10 @@ url = s3.generate_presigned_url("put_object", {**B, "Key": "x"}) + "&X-Amz-Serve
 assert b"belongs into headers" in subprocess.check_output(["curl", "-sX", "PUT", url])
 parts = [os.urandom((5 << 20) + 3), b"end"]
 U = {**B, "Key": "large", "UploadId": s3.create_multipart_upload(**B, Key="large", **K)["UploadId"]}
-same(code(s3.upload_part, **U, PartNumber=1, Body=b"x", **OTHER), "InvalidArgument")
+try: s3.upload_part(**U, PartNumber=1, Body=b"x", **OTHER); assert False
+except botocore.exceptions.ClientError as error: refused = error.response
+# The body was never asked for, so the connection cannot be used again.
+same((refused["Error"]["Code"], refused["ResponseMetadata"]["HTTPHeaders"].get("connection")), ("InvalidArgument", "close"))
 tags = {n: s3.upload_part(**U, PartNumber=n, Body=body, **K)["ETag"] for n, body in [(7, b"old"), (2, parts[0]), (7, parts[1])]}
 crc = s3.put_object(**B, Key="end", Body=b"end")["ChecksumCRC32"]
 assert crc not in os.readlink(f"{M}/sealed/.dfs-uploads-{os.stat(f'{M}/sealed').st_uid}/{U['UploadId']}/00007")
