@@ -39,6 +39,12 @@ const UP_BOUND: Duration = Duration::from_secs(15);
 /// How long a single node may take to bind its port.
 const START_BOUND: Duration = Duration::from_secs(10);
 
+/// Both bounds grow by this for each GiB of the servers' data, which they must open first.
+const OPENING_PER_GIB: Duration = Duration::from_secs(10);
+
+/// The least time that a mounted cluster gets to become healthy.
+const HEALTHY_BOUND: Duration = Duration::from_secs(3);
+
 /// Interval between checks whether something is ready.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -298,7 +304,8 @@ fn start_cluster(
         let (child, process) = start_node(cluster, node)?;
         started.0.push((node.name.to_string(), child, process));
     }
-    wait_for(cluster, started, start, status::usable)?;
+    let opening: Duration = cluster.nodes.iter().map(|node| opening_time(&node.section.data)).sum();
+    wait_for(cluster, started, start, UP_BOUND + opening, status::usable)?;
     give_root_to_caller(cluster)?;
     let (child, process) = start_mount(cluster, mount_point)?;
     started.0.push((MOUNT.to_owned(), child, process));
@@ -310,13 +317,26 @@ fn start_cluster(
         started.0.push((GATEWAY.to_owned(), child, process));
     }
     let healthy = |status: &ClusterStatus| status::view(status).health == Health::Ok;
-    if wait_for(cluster, started, start, healthy).is_ok() {
+    let bound = UP_BOUND.max(start.elapsed() + HEALTHY_BOUND);
+    if wait_for(cluster, started, start, bound, healthy).is_ok() {
         return Ok(Health::Ok);
     }
     // The cluster is mounted and usable. A repair that takes long is no reason to stop everything
     // again.
     started.check(cluster)?;
     Ok(Health::Degraded)
+}
+
+/// How long a server may take to open the data under `path`.
+fn opening_time(path: &Path) -> Duration {
+    match fs::metadata(path) {
+        Ok(found) if found.is_dir() => {
+            let entries = fs::read_dir(path).into_iter().flatten().flatten();
+            entries.map(|entry| opening_time(&entry.path())).sum()
+        }
+        Ok(found) => OPENING_PER_GIB.mul_f64(found.len() as f64 / f64::from(1 << 30)),
+        Err(_) => Duration::ZERO,
+    }
 }
 
 /// A new file system belongs to root, so an ordinary user could not write to their own cluster.
@@ -346,6 +366,7 @@ fn wait_for(
     cluster: &DevCluster,
     started: &mut Started,
     start: Instant,
+    bound: Duration,
     good: impl Fn(&ClusterStatus) -> bool,
 ) -> Outcome<()> {
     let loaded = config::read(&cluster.cluster_file())?;
@@ -354,11 +375,11 @@ fn wait_for(
         let mut client = None;
         loop {
             started.check(cluster)?;
-            if start.elapsed() > UP_BOUND {
+            if start.elapsed() > bound {
                 return Err(Failure::new(format!(
                     "the cluster in {} is not healthy after {} s: {last}; logs: {}",
                     cluster.directory().display(),
-                    UP_BOUND.as_secs(),
+                    bound.as_secs(),
                     cluster.directory().join("log").display()
                 )));
             }
@@ -475,11 +496,11 @@ pub(super) fn start_one(cluster: &DevCluster, name: &str) -> Outcome {
     check_port(node)?;
     let (child, process) = start_node(cluster, node)?;
     let mut started = Started(vec![(name.to_owned(), child, process)]);
-    let start = Instant::now();
+    let (start, bound) = (Instant::now(), START_BOUND + opening_time(&node.section.data));
     // The node is listening once nobody else can bind its port.
     while UdpSocket::bind(node.section.listen).is_ok() {
         started.check(cluster)?;
-        if start.elapsed() > START_BOUND {
+        if start.elapsed() > bound {
             return Err(node_failed(cluster, name, "does not listen"));
         }
         std::thread::sleep(LOOK_EVERY);
@@ -506,6 +527,16 @@ fn report(cluster: &DevCluster, health: Health) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_with_more_data_gets_more_time() {
+        let scratch = tempfile::tempdir().unwrap();
+        assert_eq!(opening_time(scratch.path()), Duration::ZERO);
+        fs::create_dir(scratch.path().join("chunks")).unwrap();
+        let segment = fs::File::create(scratch.path().join("chunks/1")).unwrap();
+        segment.set_len(2 << 30).unwrap();
+        assert_eq!(opening_time(scratch.path()), 2 * OPENING_PER_GIB);
+    }
 
     #[test]
     fn a_directory_with_something_else_is_left_alone() {
