@@ -1,0 +1,40 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "dfs.metadata" (list $ "metrics") | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  ipFamilies: [{{ .Values.ipFamily }}]
+  # Every pod that has a port of this name.
+  selector:
+    app.kubernetes.io/name: dfs
+    app.kubernetes.io/instance: {{ quote .Release.Name }}
+  ports:
+    - {name: metrics, port: 9200, targetPort: metrics}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  {{- include "dfs.metadata" (list $ "metrics") | nindent 2 }}
+    {{- with .Values.serviceMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  selector:
+    matchLabels:
+      {{- include "dfs.selector" (list $ "metrics") | nindent 6 }}
+  sampleLimit: 500
+  endpoints:
+    - port: metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      # The rules and alerts in monitoring/ need the labels job, cluster, role and node.
+      relabelings:
+        - {targetLabel: job, replacement: dfs}
+        - {targetLabel: cluster, replacement: {{ quote .Release.Name }}}
+        - {targetLabel: role, sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component]}
+        - {targetLabel: role, sourceLabels: [role], regex: mounter, replacement: mount}
+        - {targetLabel: node, sourceLabels: [__meta_kubernetes_pod_name], regex: "{{ .Release.Name }}-(.*)"}
+        - {targetLabel: node, sourceLabels: [role, __meta_kubernetes_pod_node_name], regex: "mount;(.*)"}
+{{- end }}
