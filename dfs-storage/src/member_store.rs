@@ -77,8 +77,8 @@ impl StoreView for View<'_> {
         self.store.chunks_of(chain, data, from)
     }
 
-    fn list(&self, chain: ChainId) -> Vec<(ChunkId, ChunkVersion)> {
-        self.store.list(chain, None, usize::MAX)
+    fn list(&self, chain: ChainId, after: Option<ChunkId>, limit: usize) -> Vec<(ChunkId, ChunkVersion)> {
+        self.store.list(chain, after, limit)
     }
 
     fn gone(&self, chain: ChainId, limit: usize) -> Vec<(ChunkId, ChunkVersion)> {

@@ -30,6 +30,7 @@ mod forget;
 mod forward;
 mod install;
 mod intake;
+mod inventory;
 mod member;
 mod pending;
 mod range;

@@ -5,21 +5,15 @@
 //! and only then does this member report it to the metadata group. Until then, a failure of the
 //! successor costs another copy, but never an acknowledgement.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use dfs_common::planted::{self, Bug};
 use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{ChunkId, ChunkVersion, Error, Level};
 
 use super::effect::{Effect, Message, Report, Then};
+use super::inventory::INVENTORY_CHUNKS;
 use super::pending::{ChunkQueue, Downstream, Local};
 use super::session::{PAUSE_MS, Phase, Work};
 use super::state::{Purpose, ReplicaCore};
 use super::types::{CopyReport, Now, StoreView, Ticket};
-
-/// Maximum number of chunks in one inventory message. At 40 bytes each they fit well within a
-/// header.
-const INVENTORY_CHUNKS: u32 = 8_192;
 
 /// Maximum number of chunks copied at the same time: enough to keep the link and the disks busy,
 /// few enough to leave room for clients.
@@ -27,10 +21,6 @@ const MAX_COPIES: usize = 4;
 
 /// Maximum number of chunks in one drop message.
 const MAX_DROPS: usize = 256;
-
-fn last_of(found: &BTreeMap<ChunkId, ChunkVersion>) -> Option<ChunkId> {
-    found.last_key_value().map(|(&chunk, _)| chunk)
-}
 
 impl ReplicaCore {
     pub(super) fn fetch_inventory(&mut self, after: Option<ChunkId>, after_ms: u64) {
@@ -42,7 +32,7 @@ impl ReplicaCore {
             chain: self.chain,
             epoch: self.epoch(),
             after,
-            limit: INVENTORY_CHUNKS,
+            limit: INVENTORY_CHUNKS as u32,
         };
         self.effects.push(Effect::Send(Message {
             after_ms,
@@ -59,51 +49,26 @@ impl ReplicaCore {
         let Some(session) = self.session.as_mut() else {
             return;
         };
-        let Phase::Inventory(found) = &mut session.phase else {
+        let Phase::Inventory(inventory) = &mut session.phase else {
             return;
         };
-        let last = last_of(found);
-        match result {
-            Err(_) => return self.fetch_inventory(last, PAUSE_MS),
-            Ok((chunks, end)) => {
-                // A page that makes no progress ends the listing, even if it claims that there is
-                // more. Otherwise this could loop forever.
-                let advanced = chunks.last().is_some_and(|&(chunk, _)| Some(chunk) > last);
-                found.extend(chunks);
-                let last = last_of(found);
-                if !end && advanced {
-                    return self.fetch_inventory(last, 0);
-                }
-            }
-        }
-        if !self.orphans.is_empty() {
-            // The local list must not change after the comparison, but the store is still applying
-            // a mutation of an earlier configuration.
-            let last = last_of(found);
+        let added = result.map(|page| inventory.add(page));
+        let last = inventory.last();
+        // The local list must not change after the comparison, but the store may still be applying
+        // a mutation of an earlier configuration.
+        if added.is_err() || !self.orphans.is_empty() {
             return self.fetch_inventory(last, PAUSE_MS);
         }
-        let theirs = std::mem::take(found);
-        session.phase = Phase::Copying;
-        let mut ours = BTreeSet::new();
-        for (chunk, version) in store.list(self.chain) {
-            ours.insert(chunk);
-            if planted::is(Bug::ResyncSkipsChunk) && chunk.data.number % 3 == 0 {
-                continue;
-            }
-            if theirs.get(&chunk) == Some(&version) && !self.queues.contains_key(&chunk) {
-                continue;
-            }
+        let ours = store.list(self.chain, inventory.compared(), INVENTORY_CHUNKS);
+        let (differing, is_done) = inventory.compare(ours, &self.queues);
+        if is_done {
+            session.phase = Phase::Copying;
+        }
+        for chunk in differing {
             session.enqueue(chunk);
         }
-        // Chunks that only the successor has, and chunks that are staged here but not in the store
-        // yet.
-        for &chunk in theirs.keys().filter(|chunk| !ours.contains(chunk)) {
-            session.enqueue(chunk);
-        }
-        for &chunk in self.queues.keys().filter(|chunk| !ours.contains(chunk)) {
-            if !theirs.contains_key(&chunk) {
-                session.enqueue(chunk);
-            }
+        if !is_done {
+            return self.fetch_inventory(last, 0);
         }
         self.schedule_session(now, store);
     }

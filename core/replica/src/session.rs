@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::ResyncProgress;
-use dfs_common::{Backoff, ChainId, ChunkId, ChunkVersion, Epoch, StorageId};
+use dfs_common::{Backoff, ChainId, ChunkId, Epoch, StorageId};
 
+use super::inventory::Inventory;
 use super::types::{Now, Ticket};
 
 /// Pause after a failed message to the successor.
@@ -33,8 +34,8 @@ pub(super) enum Standing {
 
 #[derive(Clone, Debug)]
 pub(super) enum Phase {
-    /// Listing the chunks that the successor has.
-    Inventory(BTreeMap<ChunkId, ChunkVersion>),
+    /// Comparing the chunks that the successor has.
+    Inventory(Inventory),
     Copying,
     Flushing,
     Done,
@@ -67,7 +68,7 @@ impl Resync {
     pub(super) fn new(to: StorageId) -> Self {
         Self {
             to,
-            phase: Phase::Inventory(BTreeMap::new()),
+            phase: Phase::Inventory(Inventory::default()),
             work: BTreeMap::new(),
             queue: VecDeque::new(),
             copies: 0,
@@ -107,7 +108,8 @@ impl Resync {
     /// Standing of a chunk that is about to change.
     pub(super) fn touch(&mut self, chunk: ChunkId) -> Standing {
         match (&self.phase, self.work.get(&chunk)) {
-            (Phase::Inventory(_), _) | (_, Some(Work::Queued)) => Standing::Absent,
+            (Phase::Inventory(inventory), _) if Some(chunk) > inventory.compared() => Standing::Absent,
+            (_, Some(Work::Queued)) => Standing::Absent,
             (_, Some(_)) => Standing::Held,
             (_, None) => Standing::Counts,
         }

@@ -233,7 +233,7 @@ mod tests {
             Vec::new()
         }
 
-        fn list(&self, _: ChainId) -> Vec<(ChunkId, ChunkVersion)> {
+        fn list(&self, _: ChainId, _: Option<ChunkId>, _: usize) -> Vec<(ChunkId, ChunkVersion)> {
             Vec::new()
         }
 

@@ -53,8 +53,8 @@ pub trait StoreView {
     fn file_runs(&self, chain: ChainId, query: RunsQuery) -> Option<FileRuns>;
     /// Tombstones included.
     fn chunks_of(&self, chain: ChainId, data: DataId, from: ChunkIndex) -> Vec<ChunkId>;
-    /// Every chunk of the chain with its version, tombstones included.
-    fn list(&self, chain: ChainId) -> Vec<(ChunkId, ChunkVersion)>;
+    /// The next chunks of the chain with their versions, in order, tombstones included.
+    fn list(&self, chain: ChainId, after: Option<ChunkId>, limit: usize) -> Vec<(ChunkId, ChunkVersion)>;
     /// Tombstones of removed files in this chain, at most `limit`.
     fn gone(&self, chain: ChainId, limit: usize) -> Vec<(ChunkId, ChunkVersion)>;
     /// Whether a write of this many bytes leaves the reserve for repair and removal untouched.

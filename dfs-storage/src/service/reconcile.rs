@@ -33,6 +33,9 @@ use dfs_replica::{Answer, Input, expect};
 
 const DEADLINE: Duration = Duration::from_secs(3);
 
+/// About a millisecond of work in a large index. Heartbeats may be waiting for this thread.
+const LOOKUPS_TOGETHER: u32 = 256;
+
 /// Pause after a failure, in addition to the resync's own.
 const PAUSE: Duration = Duration::from_millis(400);
 
@@ -50,7 +53,10 @@ impl Pass<'_> {
     /// replaced. A chunk without a version is damaged on the member's disk, but may contain sound
     /// writes, so it is checked too.
     pub(crate) async fn over(self, theirs: &[(ChunkId, ChunkVersion)]) -> Result<()> {
-        for &(chunk, version) in theirs {
+        for (count, &(chunk, version)) in (1..).zip(theirs) {
+            if count % LOOKUPS_TOGETHER == 0 {
+                tokio::task::yield_now().await;
+            }
             if !version.is_none() && self.node.store.has_version(chunk, version) {
                 continue;
             }
