@@ -14,8 +14,8 @@ use dfs_common::units::{BLOCK_SIZE_BYTES, MAX_IO_SIZE_BYTES, SEAL_SIZE_BYTES};
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
 use dfs_common::wire::storage::{BlockRun, StorageRequest, StorageResponse};
 use dfs_common::{
-    BlockIndex, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, ErrorCode, Level, Result, RoutingTable, SessionId,
-    SnapshotSlot, StorageId,
+    BlockIndex, ChainInfo, ChunkId, ChunkIndex, ChunkVersion, ErrorCode, Level, Result, RetryClass, RoutingTable,
+    SessionId, SnapshotSlot, StorageId,
 };
 use dfs_crypto::RootKey;
 use dfs_crypto::block::BlockCipher;
@@ -56,6 +56,23 @@ impl FileReport {
     #[must_use]
     pub fn is_sound(&self) -> bool {
         self.replicas.values().all(|replica| replica.bad.is_empty())
+    }
+
+    fn add(&mut self, node: StorageId, chunk: ChunkIndex, found: Result<Found>) {
+        let replica = self.replicas.entry(node).or_default();
+        match found {
+            Ok(found) => {
+                replica.chunks += 1;
+                replica.blocks += found.blocks;
+                replica.bad.extend(found.bad);
+            }
+            Err(error) if error.retry_class() == RetryClass::Fatal => {
+                replica.bad.push(format!("chunk {chunk}: {error}"));
+            }
+            Err(error) => self
+                .missing
+                .push(format!("chunk {chunk}: storage-{node} was not checked: {error}")),
+        }
     }
 }
 
@@ -177,16 +194,8 @@ impl AdminClient {
             };
             let mut serving = 0;
             for (node, found) in all {
-                let replica = report.replicas.entry(node).or_default();
                 serving += 1;
-                match found {
-                    Ok(found) => {
-                        replica.chunks += 1;
-                        replica.blocks += found.blocks;
-                        replica.bad.extend(found.bad);
-                    }
-                    Err(error) => replica.bad.push(format!("chunk {}: {error}", place.index)),
-                }
+                report.add(node, place.index, found);
             }
             let members = place.chain.members.len();
             if serving < members {
@@ -348,4 +357,21 @@ fn missing(chain: &ChainInfo, chunk: ChunkIndex, serving: usize) -> String {
         "chunk {chunk}: chain {} has {serving} of {members} replicas in sync; the others were not checked",
         chain.id
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_cannot_be_asked_is_unchecked_and_not_damaged() {
+        let mut report = FileReport::default();
+        for code in [ErrorCode::StaleEpoch, ErrorCode::LeaseLost] {
+            report.add(StorageId(1), ChunkIndex(0), Err(code.into()));
+        }
+        assert!(report.is_sound());
+        assert_eq!(report.missing.len(), 2);
+        report.add(StorageId(1), ChunkIndex(0), Err(ErrorCode::BadMessage.into()));
+        assert!(!report.is_sound());
+    }
 }
