@@ -333,3 +333,14 @@ groups:
         annotations:
           summary: "No key server has the keys of {{ $value }} files"
           description: "They cannot be read. Next: dfs health explain KEYS_LOST."
+
+  - name: dfs-upgrades
+    rules:
+      - alert: DfsUpgradeNotFinalized
+        expr: max by (cluster) (dfs_protocol) > max by (cluster) (dfs_cluster_protocol)
+        for: 7d
+        labels:
+          severity: ticket
+        annotations:
+          summary: "An upgrade began a week ago, and is not finalized"
+          description: "The next release cannot be installed without a stop. Next: dfs upgrade status."

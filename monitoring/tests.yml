@@ -362,3 +362,22 @@ tests:
             value: 1
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 75m
+
+  # A week of evaluations would take minutes, so this checks when the alert begins to wait.
+  - name: upgrade
+    interval: 1m
+    input_series:
+      - series: dfs_protocol{cluster="c", node="storage-1"}
+        values: 35x4 36x15
+      - series: dfs_cluster_protocol{cluster="c", node="meta-1"}
+        values: 35x14 36x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 4m
+      - expr: count by (alertname, alertstate) (ALERTS)
+        eval_time: 14m
+        exp_samples:
+          - labels: '{alertname="DfsUpgradeNotFinalized", alertstate="pending"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 16m

@@ -5,6 +5,7 @@ mod audit;
 mod backup;
 mod compliance;
 mod conflicts;
+mod csi;
 mod dev;
 mod feed;
 mod gateway;
@@ -23,6 +24,7 @@ mod sla;
 mod snapshot;
 mod traces;
 mod txn;
+mod upgrade;
 mod volumes;
 
 use std::net::SocketAddr;
@@ -36,6 +38,7 @@ pub(crate) use audit::{AuditVerb, WitnessTo};
 pub(crate) use backup::{BackupCreateArgs, BackupRestoreArgs, BackupVerb, ChoiceArgs, DrillArgs, RepositoryArgs};
 pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
 pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
+pub(crate) use csi::{CsiArgs, CsiVerb};
 pub(crate) use dev::{DataArgs, DevVerb};
 pub(crate) use feed::{DuArgs, FeedRunArgs, FeedVerb, WatchArgs};
 pub(crate) use gateway::{GatewayArgs, NearArgs, S3KeyVerb, S3LimitVerb, S3Verb, WarmArgs, cache_size, domain_name};
@@ -56,9 +59,11 @@ pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs, seconds};
 pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
 pub(crate) use snapshot::{CloneArgs, InventoryArgs, NamedArgs, PatienceArgs, SnapshotVerb};
 pub(crate) use traces::{
-    ConsoleArgs, Dimension, Level as LogLevel, LogsArgs, Order, TopArgs, TraceArgs, TraceVerb, WhyArgs,
+    ConsoleArgs, Dimension, HistoryArgs, Level as LogLevel, LogsArgs, Order, PeriodArg, TopArgs, TraceArgs, TraceVerb,
+    WhyArgs,
 };
 pub(crate) use txn::{TxnRunArgs, TxnVerb};
+pub(crate) use upgrade::UpgradeVerb;
 pub(crate) use volumes::{LimitArgs, QuotaVerb, VolumeArgs, VolumeVerb};
 
 const EXIT_CODES: &str =
@@ -168,6 +173,9 @@ pub(crate) enum Verb {
     /// Copying to replicas that are out of sync: status, pause, resume
     #[command(subcommand)]
     Resync(ResyncVerb),
+    /// Upgrade without an outage: see who runs what, restart in turn, replace mounts, finalize
+    #[command(subcommand)]
+    Upgrade(UpgradeVerb),
     /// Sessions of mounts: list them, end one that is stuck
     #[command(subcommand)]
     Session(SessionVerb),
@@ -266,7 +274,15 @@ pub(crate) enum Verb {
     /// Measure availability, latency and throughput, and report them against objectives
     #[command(subcommand)]
     Sla(SlaVerb),
-    /// Serve a web console with your credentials
+    /// Show the work of all mounts and the capacity over the last hour, day or month
+    History(HistoryArgs),
+    /// Run the CSI driver, with which Kubernetes makes and mounts volumes
+    #[command(subcommand)]
+    Csi(CsiVerb),
+    /// Mount in a temporary directory, until standard input is closed
+    #[command(hide = true)]
+    PrivateMount(ClusterArgs),
+    /// Serve a web console: health, charts, users, volumes and more
     Console(ConsoleArgs),
     /// Show what programs ask of a mount, and how long it takes
     Profile(ProfileArgs),

@@ -33,12 +33,13 @@ const GROUPS: &[(&str, &[&str])] = &[
             "client",
             "cert",
             "credentials",
+            "csi",
         ],
     ),
     (
         "Health and repair",
         &[
-            "status", "health", "events", "chain", "resync", "scrub", "session", "risk", "plan",
+            "status", "health", "events", "chain", "resync", "scrub", "session", "upgrade", "risk", "plan",
         ],
     ),
     (
@@ -82,7 +83,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     (
         "Watching and measuring",
         &[
-            "console", "top", "why", "logs", "trace", "sla", "profile", "bench", "debug",
+            "console", "history", "top", "why", "logs", "trace", "sla", "profile", "bench", "debug",
         ],
     ),
     ("About dfs", &["help", "completions", "manpages", "version"]),

@@ -15,6 +15,7 @@ mod cluster;
 mod compliance;
 mod config;
 mod conflicts;
+mod csi;
 mod dev;
 mod failure;
 mod feed;
@@ -45,6 +46,7 @@ mod sla;
 mod snapshot;
 mod system;
 mod txn;
+mod upgrade;
 
 use dfs_allocator as _;
 
@@ -108,6 +110,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Cert(verb) => members::cert::run(verb),
         Verb::Resync(verb) => resync::run(verb),
         Verb::Session(verb) => session::run(verb),
+        Verb::Upgrade(verb) => upgrade::run(verb),
         Verb::Trash(verb) => trash::run(verb),
         Verb::Lease(verb) => lease::run(verb),
         Verb::Lock(verb) => lock::run(verb),
@@ -144,6 +147,9 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Trace(verb) => observe::trace(verb),
         Verb::Sla(verb) => sla::run(verb),
         Verb::Console(arguments) => console::run(arguments),
+        Verb::History(arguments) => observe::history(arguments),
+        Verb::Csi(verb) => csi::run(verb),
+        Verb::PrivateMount(cluster) => mounting::private::run(cluster),
         Verb::Profile(arguments) => profile::run(arguments),
         Verb::Bench(arguments) => bench::run(arguments),
         Verb::Debug(DebugVerb::Bundle(arguments)) => bundle::run(arguments),
@@ -159,7 +165,7 @@ fn needs_config(role: &str) -> Failure {
 }
 
 fn version() -> Code {
-    let (program, protocol) = (env!("CARGO_PKG_VERSION"), dfs_common::wire::PROTOCOL_VERSION);
-    output::line(&format!("dfs {program} (protocol {protocol})"));
+    let program = dfs_tasks::program();
+    output::line(&format!("dfs {} (protocol {})", program.version, program.protocol));
     Code::Ok
 }

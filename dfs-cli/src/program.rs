@@ -79,7 +79,7 @@ fn start_log(cli: &Cli) -> Outcome<()> {
     let default = match cli.verb {
         Verb::Meta(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
         Verb::Keys(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
-        Verb::Storage(_) | Verb::Serve(_) => SERVER_LOG,
+        Verb::Storage(_) | Verb::Serve(_) | Verb::Csi(_) | Verb::Console(_) => SERVER_LOG,
         Verb::Mount(ref mount) if mount.foreground => MOUNT_LOG,
         Verb::Gateway(_) => GATEWAY_LOG,
         _ => "off",

@@ -14,6 +14,7 @@ mod retirement;
 mod snapshots;
 mod tokens;
 mod trash;
+mod upgrade;
 mod users;
 mod volumes;
 

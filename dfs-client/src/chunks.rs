@@ -194,6 +194,14 @@ impl Chunks {
         Ok(())
     }
 
+    pub(crate) fn next_mutation(&self) -> u64 {
+        self.sequence.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn continue_at(&self, next_mutation: u64) {
+        self.sequence.store(next_mutation, Ordering::Relaxed);
+    }
+
     /// An id for one mutation, to be used for all its attempts.
     pub(crate) fn request_id(&self, session: SessionId, chain: ChainId) -> RequestId {
         RequestId {

@@ -5,6 +5,7 @@
 //! merely stops waiting for it.
 
 mod attributes;
+mod handing_over;
 mod io;
 mod kernel;
 mod listing;
@@ -13,6 +14,7 @@ mod names;
 mod opening;
 mod readings;
 mod reopening;
+mod resuming;
 mod snapshots;
 mod syncs;
 mod xattrs;
@@ -20,8 +22,9 @@ mod xattrs;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use dfs_common::wire::meta::ClusterStatus;
+use dfs_common::wire::meta::{ClusterStatus, MetaRequest};
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
+use dfs_common::wire::upgrade::UpgradeRequest;
 use dfs_common::{ClusterId, InodeId, Result};
 use dfs_tasks::inline::{self, Started};
 use dfs_tasks::trace;
@@ -36,6 +39,8 @@ use crate::meta::refusals::ReportedUpTo;
 use crate::mount::Mount;
 use crate::mount::cached::Cached;
 use crate::network::ClientNetwork;
+
+pub use handing_over::Leaving;
 
 /// One mount. Clones share it; the background tasks end with the last clone.
 #[derive(Clone)]
@@ -125,6 +130,17 @@ impl Client {
         deadline: tokio::time::Instant,
     ) -> Result<()> {
         self.mount().session.report_work(report, deadline).await
+    }
+
+    /// Tells the leader which program this is, for `dfs upgrade status`.
+    pub async fn announce_program(&self) -> Result<()> {
+        let (session, program) = (self.mount().session.id(), dfs_tasks::program());
+        let request = MetaRequest::Upgrade(UpgradeRequest::Announce { session, program });
+        let (what, deadline) = (|| "the mount's program".to_owned(), self.mount().deadline());
+        self.leader()
+            .ask(&request, deadline, Duration::ZERO, &what)
+            .await
+            .map(drop)
     }
 
     pub(crate) fn mount(&self) -> &Arc<Mount> {

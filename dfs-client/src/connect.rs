@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::{ClusterId, InodeId, Result, Role, TokenId, UserId};
+use dfs_common::{ClusterId, ErrorCode, InodeId, Result, Role, TokenId, UserId};
 use dfs_crypto::nonce::NonceSource;
 use dfs_file::dirty::FLUSH_AGE_MS;
 use dfs_net::BoxFuture;
@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::chunks::Chunks;
 use crate::client::{Client, Shared};
 use crate::conflicts::watch::keep_both;
+use crate::handover::{Handover, SessionState};
 use crate::kernel::Kernel;
 use crate::keys::Keys;
 use crate::leader::{Leader, LeaderSearch};
@@ -35,19 +36,37 @@ const RETURN_EVERY: Duration = Duration::from_secs(1);
 /// How long a new mount waits for the key service.
 const KEYS_WAIT: Duration = Duration::from_secs(15);
 
+/// Where a client's session comes from.
+enum Origin {
+    New,
+    Visitor(TokenId),
+    Resumed(Box<Handover>),
+}
+
 impl Client {
     /// Opens a session and fetches the routing table.
     pub async fn connect(options: ClientOptions) -> Result<Self> {
         Self::connect_for(options, None).await
     }
 
+    /// Continues the session of an earlier program, or opens another if that has ended.
+    /// [`Client::reopen_files`] must follow.
+    #[doc(hidden)]
+    pub async fn resume(options: ClientOptions, handover: Handover) -> Result<Self> {
+        Self::connect_from(options, Origin::Resumed(Box::new(handover))).await
+    }
+
     /// With `visitor`, the session acts as the user whose S3 key or bearer token that is.
-    pub(crate) async fn connect_for(mut options: ClientOptions, visitor: Option<TokenId>) -> Result<Self> {
+    pub(crate) async fn connect_for(options: ClientOptions, visitor: Option<TokenId>) -> Result<Self> {
+        Self::connect_from(options, visitor.map_or(Origin::New, Origin::Visitor)).await
+    }
+
+    async fn connect_from(mut options: ClientOptions, origin: Origin) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
         let endpoint = bind(&mut options.config, &options.credentials, options.listen).await?;
         dfs_net::keep_renewed(&endpoint, &options.config.credentials, options.config.key_addresses());
-        Self::connect_by((options, visitor), cluster, ClientNetwork::new(endpoint), deadline).await
+        Self::connect_by((options, origin), cluster, ClientNetwork::new(endpoint), deadline).await
     }
 
     /// Like [`Client::connect`], over a cluster in memory, for tests. Uses neither `listen` nor the
@@ -56,11 +75,17 @@ impl Client {
     pub async fn connect_over(options: ClientOptions, transport: Arc<dyn Transport>) -> Result<Self> {
         let deadline = Instant::now() + options.deadline;
         let cluster = options.config.cluster_id()?;
-        Self::connect_by((options, None), cluster, ClientNetwork::over(transport), deadline).await
+        Self::connect_by(
+            (options, Origin::New),
+            cluster,
+            ClientNetwork::over(transport),
+            deadline,
+        )
+        .await
     }
 
     fn connect_by(
-        options: (ClientOptions, Option<TokenId>),
+        options: (ClientOptions, Origin),
         cluster: ClusterId,
         network: ClientNetwork,
         deadline: Instant,
@@ -69,11 +94,16 @@ impl Client {
     }
 
     async fn open_session(
-        (options, visitor): (ClientOptions, Option<TokenId>),
+        (options, origin): (ClientOptions, Origin),
         cluster: ClusterId,
         network: ClientNetwork,
         deadline: Instant,
     ) -> Result<Self> {
+        let (visitor, handover) = match &origin {
+            Origin::New => (None, None),
+            Origin::Visitor(token) => (Some(*token), None),
+            Origin::Resumed(handover) => (None, Some(&**handover)),
+        };
         let mut search = LeaderSearch::new(options.config.meta_addresses());
         if options.config.follow_moves {
             search.forget_configured();
@@ -88,16 +118,12 @@ impl Client {
         };
         let service = network.group(Role::Keys, options.config.key_addresses());
         let keys = Keys::new(cluster, options.keyring, service);
-        let session = Session::open(Arc::clone(&leader), Arc::clone(&routing), own, keys, deadline).await?;
+        let resumed = handover.map(|it| &it.session);
+        let session = Session::open(Arc::clone(&leader), Arc::clone(&routing), own, keys, resumed, deadline).await?;
         routing.fetch(&leader, 0, deadline).await?;
-        // So that it goes on without key servers. A user may have no right to the default volume.
-        if !session.is_of_user()
-            && let Err(error) = session
-                .prepare_keys(InodeId::ROOT, deadline.min(Instant::now() + KEYS_WAIT))
-                .await
-        {
-            session.end(Instant::now() + Duration::from_secs(1)).await;
-            return Err(error);
+        match resumed {
+            Some(state) => begin_resumed(&session, state, deadline).await?,
+            None => begin_new(&session, deadline).await?,
         }
         let mount = Arc::new(Mount::new(
             Arc::clone(&session),
@@ -113,6 +139,9 @@ impl Client {
             },
             (options.in_flight_bytes, options.read_ahead_bytes, options.kept_bytes),
         ));
+        if let Some(handover) = handover {
+            Self::take_over(&mount, handover);
+        }
         let stop = CancellationToken::new();
         let kernel = Arc::new(Kernel::new(Arc::clone(&leader)));
         let tended = Tended {
@@ -140,6 +169,32 @@ impl Client {
         }
         Ok(client)
     }
+}
+
+/// Fetches keys, so that the mount goes on without key servers. A user may have no right to the
+/// default volume.
+async fn begin_new(session: &Session, deadline: Instant) -> Result<()> {
+    if session.is_of_user() {
+        return Ok(());
+    }
+    let prepared = session.prepare_keys(InodeId::ROOT, deadline.min(Instant::now() + KEYS_WAIT));
+    let prepared = prepared.await;
+    if prepared.is_err() {
+        session.end(Instant::now() + Duration::from_secs(1)).await;
+    }
+    prepared
+}
+
+async fn begin_resumed(session: &Arc<Session>, state: &SessionState, deadline: Instant) -> Result<()> {
+    match session.release_earlier_holds(state, deadline).await {
+        // Its first keep-alive opens another session.
+        Err(error) if error.code == ErrorCode::SessionExpired => {}
+        released => released?,
+    }
+    // Programs wait for this mount, so keys that it cannot get must not stop it.
+    let session = Arc::clone(session);
+    tokio::spawn(async move { session.is_of_user() || session.prepare_keys(InodeId::ROOT, deadline).await.is_ok() });
+    Ok(())
 }
 
 /// Starts the background tasks, which run until `stop`. Their state lies in the structures that

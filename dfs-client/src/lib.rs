@@ -63,6 +63,8 @@ mod earlier;
 mod executing;
 pub mod fs;
 mod gateway;
+#[doc(hidden)]
+pub mod handover;
 mod kernel;
 mod keys;
 mod leader;
@@ -81,6 +83,8 @@ pub mod staged;
 pub mod verify;
 
 pub use admin::AdminClient;
+#[doc(hidden)]
+pub use client::Leaving;
 pub use client::{Client, OpenDirectory};
 pub use data::allocate::Allocation;
 pub use data::holes::Seek;

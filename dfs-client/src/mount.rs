@@ -122,7 +122,7 @@ pub(crate) struct Files {
     closed: LruCache<InodeId, Closed>,
     /// The last attributes of written files that nobody has open, and the session that wrote them.
     just_written: LruCache<InodeId, (SessionId, Attributes)>,
-    next_handle: u64,
+    pub(crate) next_handle: u64,
     /// The value of `Session::mispredictions` at the last [`Mount::forget_foreseen`].
     mispredictions: u64,
 }

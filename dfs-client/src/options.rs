@@ -94,7 +94,7 @@ impl ClientOptions {
 
 /// How a file is opened. The caller has already checked permissions (for a mount, the kernel has).
 #[allow(clippy::struct_excessive_bools, reason = "the flags of open(2), each for itself")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 pub struct OpenMode {
     pub read: bool,
     pub write: bool,

@@ -22,6 +22,18 @@ pub(crate) struct Programs {
 }
 
 impl Programs {
+    /// For a session that has numbered this many starts.
+    pub(crate) fn after(last: u64) -> Self {
+        Self {
+            last,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn last(&self) -> u64 {
+        self.last
+    }
+
     /// A program starts. Returns what to tell the leader, if it does not know yet.
     pub(crate) fn start(&mut self, inode: InodeId) -> Option<Run> {
         if let Some(running) = self.files.get_mut(&inode) {

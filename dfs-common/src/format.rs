@@ -106,6 +106,23 @@ impl<'a> Format<'a> {
         Ok(())
     }
 
+    /// This format without its last `waiting` upgrades. A directory stays in that one until the
+    /// cluster's upgrade is finalized, so that the release before can still open it.
+    #[must_use]
+    pub const fn before_finalizing(self, waiting: usize) -> Self {
+        Self {
+            oldest: self.oldest,
+            upgrades: self.upgrades.split_at(self.upgrades.len() - waiting).0,
+        }
+    }
+
+    /// The mark with which a running server gives a directory of format `from` this one. Steps that
+    /// rewrite files run at its next start.
+    pub fn finalized(&self, from: u32) -> FormatMark {
+        let first_step = self.steps().find(|(mark, _)| mark.format > from);
+        first_step.map_or(self.mark(), |(mark, _)| mark)
+    }
+
     /// Every step in order, with the mark that a directory has while the step runs.
     fn steps(&self) -> impl Iterator<Item = (FormatMark, UpgradeStep<'a>)> {
         (self.oldest + 1..).zip(self.upgrades).flat_map(|(format, steps)| {

@@ -1,186 +1,329 @@
 //! What each page shows, and what each button does: both are commands of `dfs`.
 
-/// How a value is shown.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
-    Text,
-    Bytes,
-    Nanoseconds,
-    /// A word such as `ok` or `down`, with a colour.
-    State,
-    /// Its share of the value with this key.
-    ShareOf(&'static str),
-    /// A list of chain members.
-    Members,
-    /// A link to the explanation of that trace.
-    Trace,
+use serde_json::Value;
+
+use crate::cells::plain;
+use crate::layout::Form::{
+    Bytes, Count, CountOf, Link, Members, Microseconds, Nanoseconds, ProgressTo, Seconds, ShareOf, State, Text,
+};
+use crate::layout::{Action, Body, Column, Input, Page, Section};
+
+/// Subjects that the row of equal findings names.
+const SUBJECTS_MAX: usize = 8;
+
+/// One row for each code, the gravest first.
+pub(crate) fn grouped(mut findings: Vec<Value>) -> Vec<Value> {
+    let rank = |it: &Value| ["degraded", "ok"].iter().position(|word| it["severity"] == *word);
+    findings.sort_by_key(|it| (rank(it), plain(&it["code"])));
+    let groups = findings.chunk_by(|one, other| one["code"] == other["code"]);
+    let rows = groups.map(|equal| {
+        let mut row = equal[0].clone();
+        if equal.len() > 1 {
+            let others: Vec<_> = equal[1..]
+                .iter()
+                .take(SUBJECTS_MAX)
+                .map(|it| plain(&it["subject"]))
+                .collect();
+            let more = if equal.len() - 1 > SUBJECTS_MAX {
+                " and others"
+            } else {
+                ""
+            };
+            row["detail"] = format!("{}. Likewise: {}{more}", plain(&row["detail"]), others.join(", ")).into();
+        }
+        row["count"] = equal.len().into();
+        if row["severity"] == "ok" {
+            row["severity"] = "notice".into();
+        }
+        row
+    });
+    rows.collect()
 }
 
-/// Heading, JSON pointer without the first slash, and form.
-pub(crate) type Column = (&'static str, &'static str, Form);
-
-/// A button: its label, and its command. In a row, `{KEY}` stands for that value of the row.
-pub(crate) type Action = (&'static str, &'static str);
-
-#[derive(Debug)]
-pub(crate) struct Section {
-    pub(crate) title: &'static str,
-    pub(crate) command: &'static str,
-    /// JSON pointer to a list of rows, or to one row.
-    pub(crate) at: &'static str,
-    /// Without any, it shows the command's text.
-    pub(crate) columns: &'static [Column],
-    pub(crate) of_rows: &'static [Action],
-    pub(crate) of_all: &'static [Action],
+fn keep(mut rows: Vec<Value>, wanted: impl Fn(&Value) -> bool) -> Vec<Value> {
+    rows.retain(wanted);
+    rows
 }
 
-#[derive(Debug)]
-pub(crate) struct Page {
-    pub(crate) name: &'static str,
-    pub(crate) title: &'static str,
-    /// Inputs: the label, and the option of the last section's command (empty: its argument).
-    pub(crate) inputs: &'static [(&'static str, &'static str)],
-    /// It follows the cluster while it is open.
-    pub(crate) is_live: bool,
-    pub(crate) sections: &'static [Section],
+fn is_filled(list: &Value) -> bool {
+    list.as_array().is_some_and(|list| !list.is_empty())
 }
 
-use Form::{Bytes, Members, Nanoseconds, ShareOf, State, Text, Trace};
-
-const fn table(title: &'static str, command: &'static str, at: &'static str, columns: &'static [Column]) -> Section {
-    Section {
-        title,
-        command,
-        at,
-        columns,
-        of_rows: &[],
-        of_all: &[],
-    }
-}
-
-const fn live(name: &'static str, title: &'static str, sections: &'static [Section]) -> Page {
-    Page {
-        name,
-        title,
-        inputs: &[],
-        is_live: true,
-        sections,
-    }
-}
-
-const FINDINGS: &[Column] = &[
-    ("Code", "code", Text),
+const FINDINGS: [Column; 5] = [
     ("Severity", "severity", State),
+    ("Code", "code", Text),
+    ("Times", "count", Count),
     ("What", "detail", Text),
     ("Remedy", "remedy", Text),
-    ("Muted for (s)", "muted_seconds", Text),
 ];
+
+const LIMITS: [Input; 2] = [
+    ("Size", "bytes", "100G, or none"),
+    ("Files and directories", "inodes", "1000000, or none"),
+];
+const ROLES: Input = ("Roles, with spaces between them", "roles", "engineer analyst");
+const CHARTS: Section = Section::new("Work of all mounts", "history --period={period}", Body::Charts);
+const PICTURE: Section = Section::new("Machines, disks and chains", "status", Body::Picture);
 
 #[rustfmt::skip]
 pub(crate) const PAGES: &[Page] = &[
-    live("overview", "Overview", &[
-        table("Cluster", "status", "", &[
-            ("Health", "health", State), ("Leader", "meta/leader", Text), ("Term", "meta/term", Text),
-            ("Inodes", "inodes", Text), ("Sessions", "sessions", Text),
-        ]),
-        table("Findings", "status", "/findings", FINDINGS),
-        table("Mounts at work in the last 5 s", "top --by mount", "/rows", &[
-            ("Mount", "name", Text), ("Requests", "count", Text), ("Errors", "errors", Text),
+    Page::new("Cluster", "overview", "Overview", &[
+        Section::new("", "status", Body::Summary),
+        CHARTS,
+        PICTURE,
+        Section::table("Findings", "status", "/findings", &FINDINGS).arranged(grouped).or("Nothing needs attention."),
+        Section::table("Mounts at work in the last 5 s", "top --by mount", "/rows", &[
+            ("Mount", "name", Text), ("Requests", "count", Count), ("Errors", "errors", Count),
             ("Read", "read_bytes", Bytes), ("Written", "written_bytes", Bytes), ("Waited", "waited_ns", Nanoseconds),
         ]),
-    ]),
-    live("nodes", "Nodes", &[
-        table("Metadata servers", "status", "/meta/members", &[
-            ("Name", "name", Text), ("State", "state", State), ("Address", "address", Text),
-            ("Log index", "log_index", Text), ("Used", "used_bytes", ShareOf("total_bytes")),
+    ]).live(),
+    Page::new("Cluster", "health", "Health", &[
+        Section::table("Findings", "health detail", "/findings", &[
+            FINDINGS[0], FINDINGS[1], FINDINGS[2], FINDINGS[3], FINDINGS[4], ("Muted for", "muted_seconds", Seconds),
+        ]).arranged(grouped).or("Nothing needs attention.").each(&[
+            Action::new("Mute for 4 h", "health mute {code} --for 4h").when(|it| it["muted_seconds"].is_null()),
+            Action::new("Unmute", "health unmute {code}").when(|it| !it["muted_seconds"].is_null()),
         ]),
-        table("Key servers", "status", "/keys", &[
-            ("Name", "name", Text), ("State", "state", State), ("Address", "address", Text),
-            ("Log index", "log_index", Text), ("Wrapper", "wrapper", Text),
+    ]).live(),
+    Page::new("Cluster", "nodes", "Nodes", &[
+        Section::table("Storage nodes", "status", "/storage", &[
+            ("Name", "name", Text), ("State", "state", State), ("Duty", "duty", Text), ("Machine", "machine", Text),
+            ("Address", "address", Text), ("Used", "used_bytes", ShareOf("total_bytes")),
+        ]).each(&[
+            Action::new("Begin maintenance", "node maintenance {name}").when(|it| it["duty"] == "active"),
+            Action::new("End maintenance", "node maintenance {name} --end").when(|it| it["duty"] == "maintenance"),
+            Action::new("Drain", "node drain {name}").when(|it| it["duty"] == "active")
+                .warns("All its data moves to other nodes."),
+            Action::new("Undrain", "node undrain {name}").when(|it| plain(&it["duty"]).starts_with("drain")),
         ]),
-        Section {
-            of_rows: &[
-                ("Begin maintenance", "node maintenance {name}"), ("End maintenance", "node maintenance {name} --end"),
-                ("Drain", "node drain {name}"), ("Undrain", "node undrain {name}"),
-            ],
-            ..table("Storage nodes", "status", "/storage", &[
-                ("Name", "name", Text), ("State", "state", State), ("Duty", "duty", Text),
-                ("Address", "address", Text), ("Used", "used_bytes", ShareOf("total_bytes")),
-            ])
-        },
-    ]),
-    live("chains", "Chains", &[
-        table("Chains", "status", "/chains", &[
+        Section::table("Metadata servers", "status", "/meta/members", &[
+            ("Name", "name", Text), ("State", "state", State), ("Machine", "machine", Text),
+            ("Address", "address", Text), ("Log index", "log_index", Count),
+            ("Used", "used_bytes", ShareOf("total_bytes")),
+        ]),
+        Section::table("Key servers", "status", "/keys", &[
+            ("Name", "name", Text), ("State", "state", State), ("Machine", "machine", Text),
+            ("Address", "address", Text), ("Log index", "log_index", Count), ("Wrapper", "wrapper", Text),
+        ]),
+    ]).live(),
+    Page::new("Cluster", "chains", "Chains", &[
+        PICTURE,
+        Section::table("Copying", "resync status", "", &[
+            ("Paused", "paused", Text), ("Each second", "bytes_per_second", Bytes), ("Left", "bytes_left", Bytes),
+            ("Time left", "seconds_left", Seconds),
+        ]).all(&[
+            Action::new("Pause resyncs", "resync pause").when(|it| it["paused"] == false),
+            Action::new("Resume resyncs", "resync resume").when(|it| it["paused"] == true),
+            Action::new("Start a scrub", "scrub start"),
+        ]),
+        Section::table("Resyncs", "status", "/resyncs", &[
+            ("Chain", "chain", Text), ("To", "to", Text), ("Copied", "bytes_done", ProgressTo("bytes_total")),
+        ]),
+        Section::table("Chains", "status", "/chains", &[
             ("Chain", "id", Text), ("Epoch", "epoch", Text), ("Members, head first", "members", Members),
         ]),
-        Section {
-            of_all: &[("Pause resyncs", "resync pause"), ("Resume resyncs", "resync resume"), ("Start a scrub", "scrub start")],
-            ..table("Copying", "resync status", "", &[
-                ("Paused", "paused", Text), ("Each second", "bytes_per_second", Bytes), ("Left", "bytes_left", Bytes),
-                ("Seconds left", "seconds_left", Text),
-            ])
-        },
-        table("Resyncs", "status", "/resyncs", &[
-            ("Chain", "chain", Text), ("To", "to", Text), ("Copied", "bytes_done", ShareOf("bytes_total")),
+    ]).live(),
+    Page::new("Cluster", "sessions", "Sessions", &[
+        Section::table("Sessions and their leases", "session list", "", &[
+            ("Session", "session", Text), ("Mount", "mount", Text), ("Certificate", "client", Text),
+            ("Opened", "opened", Text), ("Open files", "open_files", Count), ("Locked files", "locked_files", Count),
+            ("Leased inodes", "cached", Count),
+        ]).each(&[
+            Action::new("Evict", "session evict {session}").warns("The mount loses its locks and its unsent writes."),
+        ]),
+    ]).live(),
+    Page::new("Cluster", "upgrade", "Upgrade", &[
+        Section::table("State", "upgrade status", "", &[
+            ("Protocol", "protocol", Text), ("Finalized", "finalized", Text), ("Next step", "advice", Text),
+        ]).all(&[
+            Action::new("Finalize", "upgrade finalize").when(|it| it["can_finalize"] == true)
+                .warns("The cluster can never go back to the release before."),
+        ]),
+        Section::table("Servers", "upgrade status", "/servers", &[
+            ("Name", "name", Text), ("Machine", "machine", Text), ("Version", "version", Text), ("Build", "build", Text),
+            ("Protocol", "protocol", Text), ("Cannot restart because", "needed_for", Text),
+        ]),
+        Section::table("Mounts and gateways", "upgrade status", "/sessions", &[
+            ("Name", "name", Text), ("Version", "version", Text), ("Build", "build", Text), ("Protocol", "protocol", Text),
+        ]),
+    ]).live(),
+    Page::new("Data", "volumes", "Volumes", &[
+        Section::table("Volumes", "volume list", "", &[
+            ("Path", "path", Link("/quotas?path=")), ("Used", "used_bytes", ShareOf("limit_bytes")),
+            ("Files and directories", "used_inodes", CountOf("limit_inodes")),
+            ("Opens are recorded", "records_opens", Text),
+        ]).each(&[
+            Action::new("Set limits", "volume set {/path} --bytes={bytes} --inodes={inodes}").with(&LIMITS),
+            Action::new("Take a snapshot", "snapshot create {/path} --name={name}").with(&[("Name", "name", "before-import")]),
+            Action::new("Remove", "volume remove {/path}").when(|it| it["used_inodes"].as_u64() <= Some(1))
+                .warns("The empty volume and its limits are removed."),
+            Action::new("Remove with files", "volume remove {/path} --with-files")
+                .when(|it| it["used_inodes"].as_u64() > Some(1)).warns("All files of the volume are lost."),
+        ]).all(&[
+            Action::new("Create a volume", "volume create {/path} --bytes={bytes} --inodes={inodes} --owner={owner}")
+                .with(&[("Path", "path", "/projects"), LIMITS[0], LIMITS[1], ("Owner", "owner", "a user, or nobody")]),
+        ]),
+    ]).live(),
+    Page::new("Data", "quotas", "Quotas", &[
+        Section::table("Users and groups", "quota list {/path}", "", &[
+            ("Kind", "kind", Text), ("Id", "id", Text), ("Name", "name", Text),
+            ("Used", "used_bytes", ShareOf("limit_bytes")), ("Files and directories", "used_inodes", CountOf("limit_inodes")),
+        ]).all(&[
+            Action::new("Limit a user", "quota set {/path} --user={user!} --bytes={bytes} --inodes={inodes}")
+                .with(&[("User", "user", "a name or uid"), LIMITS[0], LIMITS[1]]),
+            Action::new("Limit a group", "quota set {/path} --group={group!} --bytes={bytes} --inodes={inodes}")
+                .with(&[("Group", "group", "a name or gid"), LIMITS[0], LIMITS[1]]),
+        ]),
+        Section::table("Choose a volume", "volume list", "", &[
+            ("Path", "path", Link("/quotas?path=")), ("Used", "used_bytes", ShareOf("limit_bytes")),
         ]),
     ]),
-    live("volumes", "Volumes", &[
-        table("Volumes", "volume list", "", &[
-            ("Path", "path", Text), ("Used", "used_bytes", ShareOf("limit_bytes")), ("Inodes", "used_inodes", Text),
-            ("Limit of inodes", "limit_inodes", Text), ("Opens are recorded", "records_opens", Text),
+    Page::new("Data", "snapshots", "Snapshots", &[
+        Section::table("Snapshots", "snapshot list", "/snapshots", &[
+            ("Volume", "volume_path", Text), ("Name", "name", Text), ("Made", "created_at", Text), ("By", "made_by", Text),
+            ("Held until", "held_until", Text), ("Only it holds", "exclusive_bytes", Bytes),
+        ]).each(&[
+            Action::new("Copy", "snapshot restore {/volume_path} --name={name!} --to {/to}")
+                .with(&[("To the new path", "to", "/restored")]),
+            Action::new("Restore", "snapshot restore {/volume_path} --name={name!}")
+                .warns("The volume becomes what it was. Its present state goes into a new snapshot."),
+            Action::new("Remove", "snapshot remove {/volume_path} --name={name!}").when(|it| it["held_until"].is_null())
+                .warns("What only this snapshot holds is lost."),
+        ]).all(&[
+            Action::new("Take a snapshot", "snapshot create {/path} --name={name}")
+                .with(&[("Volume", "path", "/projects"), ("Name", "name", "before-import")]),
+            Action::new("Set a schedule", "snapshot schedule {/path} --keep={keep!}")
+                .with(&[("Volume", "path", "/projects"), ("Keep", "keep", "hourly=24,daily=30")]),
         ]),
-    ]),
-    live("sessions", "Sessions", &[
-        Section {
-            of_rows: &[("Evict", "session evict {session}")],
-            ..table("Sessions and their leases", "session list", "", &[
-                ("Session", "session", Text), ("Mount", "mount", Text), ("Certificate", "client", Text),
-                ("Opened", "opened", Text), ("Open files", "open_files", Text), ("Locked files", "locked_files", Text),
-                ("Leased inodes", "cached", Text),
-            ])
-        },
-    ]),
-    live("health", "Health", &[
-        Section {
-            of_rows: &[("Mute for 4 h", "health mute {code} --for 4h"), ("Unmute", "health unmute {code}")],
-            ..table("Findings", "health detail", "/findings", FINDINGS)
-        },
-    ]),
-    Page { inputs: &[("Since, such as 12h", "--since")], is_live: false, ..live("events", "Events", &[
-        table("Events", "events", "", &[
-            ("Time", "time", Text), ("Change", "change", State), ("Code", "code", Text), ("What", "detail", Text),
+        Section::table("Volumes", "snapshot list", "/volumes", &[
+            ("Volume", "path", Text), ("Schedule", "schedule", Text), ("Snapshots hold", "held_bytes", Bytes),
+        ]).each(&[
+            Action::new("End the schedule", "snapshot schedule {/path} --off").when(|it| !it["schedule"].is_null())
+                .warns("No more snapshots are taken. The present ones stay."),
         ]),
-    ]) },
-    Page { inputs: &[("User", "--user"), ("Since, such as 12h", "--since")], is_live: false, ..live("audit", "Audit", &[
-        table("Records", "audit search", "", &[
+    ]).live(),
+    Page::new("Data", "backups", "Backups", &[
+        Section::table("Findings", "status", "/findings", &FINDINGS).or("No backup and no restore drill is overdue.")
+            .arranged(|rows| grouped(keep(rows, |it| ["BACKUP", "DRILL"].iter().any(|word| plain(&it["code"]).contains(word))))),
+        Section::table("The last backup of each volume", "snapshot list", "/snapshots", &[
+            ("Volume", "volume_path", Text), ("State of", "created_at", Text), ("Snapshot", "name", Text),
+            ("Only it holds", "exclusive_bytes", Bytes),
+        ]).arranged(|rows| keep(rows, |it| it["made_by"] == "backup"))
+            .or("None. Backups need a repository's passphrase, so they are made by: dfs backup create").each(&[
+            Action::new("Stop", "backup stop {/path} --to={to!}")
+                .with(&[("Directory", "path", "/projects"), ("Repository", "to", "s3://bucket/dfs")])
+                .warns("The cluster expects no more backups there. The next one would read everything again."),
+        ]),
+    ]).live(),
+    Page::new("Data", "gateways", "Gateways", &[
+        Section::table("S3 gateways", "status", "/gateways", &[("Name", "name", Text), ("State", "state", State)])
+            .or("None runs. Start one with: dfs gateway"),
+        Section::table("Access keys", "s3 key list", "", &[
+            ("User", "user", Text), ("Key", "access_key", Text), ("May", "permissions", Text), ("Issued", "issued", Text),
+            ("Until", "until", Text),
+        ]).each(&[
+            Action::new("Revoke", "s3 key revoke {access_key}").warns("Clients with this key are refused from now on."),
+        ]).all(&[
+            Action::new("Add a key", "s3 key add {user} --for={time} --permissions={permissions}")
+                .with(&[("User", "user", ""), ("Valid for", "time", "90d"), ("Permissions", "permissions", "read,write")]),
+        ]),
+        Section::table("Rate limits", "s3 limit list", "", &[
+            ("Of", "kind", Text), ("Name", "name", Text), ("Requests a second", "per_second", Count), ("Burst", "burst", Count),
+        ]).all(&[
+            Action::new("Set a rate", "s3 limit set {rate} --user={user} --role={role}")
+                .with(&[("Requests a second", "rate", "500, or unlimited"), ("For the user", "user", ""), ("Or the role", "role", "")]),
+        ]),
+    ]).live(),
+    Page::new("Access", "users", "Users and roles", &[
+        Section::table("Users", "user list", "", &[
+            ("Name", "name", Link("/audit?user=")), ("Roles", "roles", Text), ("Uid", "uid", Text), ("Groups", "groups", Text),
+            ("Disabled", "disabled", Text),
+        ]).each(&[
+            Action::new("Set roles", "user set {name} --role={roles*!}").with(&[ROLES]),
+            Action::new("Clear roles", "user set {name} --role").when(|it| is_filled(&it["roles"]))
+                .warns("The user loses what these roles grant."),
+            Action::new("Set passphrase", "user passphrase {name} {<passphrase}").with(&[("Passphrase", "passphrase", "")]),
+            Action::new("Disable", "user disable {name}").when(|it| it["disabled"] == false)
+                .warns("The user's mounts end now, with their unsent writes."),
+            Action::new("Enable", "user enable {name}").when(|it| it["disabled"] == true),
+            Action::new("Remove", "user remove {name}").when(|it| it["disabled"] == true)
+                .warns("The name can never be used again. The user's files stay."),
+        ]).all(&[
+            Action::new("Add a user", "user add {name} --role={roles*}").with(&[("Name", "name", ""), ROLES]),
+        ]),
+        Section::table("Roles", "role list", "", &[("Name", "name", Text), ("State", "state", State), ("Members", "members", Text)]).each(&[
+            Action::new("Disable", "role disable {name}").when(|it| it["state"] == "enabled" && is_filled(&it["members"]))
+                .warns("Its members lose what it grants, at once."),
+            Action::new("Enable", "role enable {name}").when(|it| it["state"] == "disabled"),
+            Action::new("Remove", "role remove {name}").warns("The name can never be used again.").when(|it| {
+                let is_built_in = ["admin", "analyst", "engineer", "public"].iter().any(|name| it["name"] == *name);
+                !is_built_in && !is_filled(&it["members"])
+            }),
+        ]).all(&[Action::new("Add a role", "role add {name}").with(&[("Name", "name", "")])]),
+        Section::table("Groups", "group list", "", &[("Name", "name", Text), ("Gid", "gid", Text), ("Members", "members", Text)])
+            .all(&[Action::new("Add a group", "group add {name}").with(&[("Name", "name", "")])]),
+    ]),
+    Page::new("Access", "access", "Access lists", &[
+        Section::table("What this user may do, and why", "acl explain {/path} --as={user!}", "", &[
+            ("User", "user", Text), ("Read", "read", Text), ("Write", "write", Text), ("Execute", "execute", Text),
+            ("Why", "why", Text),
+        ]),
+        Section::table("The list that governs it", "acl get {/path}", "", &[("Path", "path", Text), ("Entries", "entries", Text)]).all(&[
+            Action::new("Set the list", "acl set {/path} {entries*}")
+                .with(&[("Entries", "entries", "role:engineer user:bob=read everyone=none")])
+                .warns("This replaces the list, for everything below too."),
+            Action::new("Remove the list", "acl remove {/path}").when(|it| is_filled(&it["entries"]))
+                .warns("The list of the directory above applies again."),
+        ]),
+        Section::table("Tokens", "token list", "", &[
+            ("Path", "path", Text), ("From", "user", Text), ("For", "holder", Text), ("May", "permissions", Text),
+            ("Until", "until", Text),
+        ]).each(&[Action::new("Revoke", "token revoke {id}").warns("Mounts with this token end now.")]),
+    ]).asks(&[("Path", "path", "/projects/plan.txt"), ("Why may this user?", "user", "a name")]).for_users(),
+    Page::new("Access", "keys", "Keys", &[
+        Section::table("Key servers", "keys status", "/servers", &[
+            ("Name", "name", Text), ("State", "state", State), ("Wrapper", "wrapper", Text),
+            ("Has the master key", "has_master_key", Text), ("Problem", "problem", Text),
+        ]),
+        Section::table("Keys of volumes", "keys list", "", &[
+            ("Volume", "path", Text), ("Version", "current", Text), ("Since", "current_since", Text),
+            ("Versions", "versions", Count), ("Being retired", "retiring", Text),
+        ]).each(&[
+            Action::new("Rotate", "keys rotate {id}").when(|it| !is_filled(&it["retiring"]))
+                .warns("The old versions are destroyed once no file needs them."),
+        ]),
+    ]).live(),
+    Page::new("Access", "audit", "Audit", &[
+        Section::table("Records", "audit search --user={user} --since={since}", "", &[
             ("Time", "time", Text), ("By", "by", Text), ("Action", "action", Text), ("Path", "path", Text),
             ("Refused", "denied", Text), ("Detail", "detail", Text),
         ]),
-    ]) },
-    Page { inputs: &[("Trace", "")], is_live: false, ..live("traces", "Traces", &[
-        table("Slow and failed requests", "trace list", "", &[
-            ("Time", "time", Text), ("Mount", "mount", Text), ("Operation", "operation", Text),
-            ("Took", "took_ns", Nanoseconds), ("Error", "error", Text), ("Trace", "trace", Trace),
+    ]).asks(&[("User", "user", ""), ("Since", "since", "12h")]),
+    Page::new("Analysis", "levels", "Service levels", &[
+        Section::table("Against 99.999 % and a 99th percentile of 50 ms", "history --period={period}", "/levels", &[
+            ("Last", "period", Text), ("Objectives", "state", State), ("Requests", "requests", Count),
+            ("Failed", "failed", Count), ("Succeeded, %", "succeeded_percent", Text), ("Median", "p50_us", Microseconds),
+            ("99th percentile", "p99_us", Microseconds),
         ]),
-        table("Why", "why", "", &[]),
-    ]) },
-    Page { is_live: false, ..live("planner", "Planner", &[
-        table("Risk", "risk --live", "/nodes", &[
+        CHARTS,
+    ]).live(),
+    Page::new("Analysis", "events", "Events", &[
+        Section::table("Events", "events --since={since}", "", &[
+            ("Time", "time", Text), ("Change", "change", State), ("Code", "code", Text), ("What", "detail", Text),
+        ]),
+    ]).asks(&[("Since", "since", "12h")]),
+    Page::new("Analysis", "traces", "Traces", &[
+        Section::new("Why", "why {id}", Body::Printed),
+        Section::table("Slow and failed requests", "trace list", "", &[
+            ("Time", "time", Text), ("Mount", "mount", Text), ("Operation", "operation", Text),
+            ("Took", "took_ns", Nanoseconds), ("Error", "error", Text), ("Trace", "trace", Link("/traces?id=")),
+        ]),
+    ]).asks(&[("Trace", "id", "")]),
+    Page::new("Analysis", "planner", "Planner", &[
+        Section::table("Risk", "risk --live", "/nodes", &[
             ("Rank", "rank", Text), ("Node", "name", Text), ("Risk", "risk", Text), ("Level", "level", State),
             ("Failure", "failure", Text), ("Signs", "signs", Text),
         ]),
-        table("What to change", "plan check", "/changes", &[("Why", "why", Text), ("How", "how", Text)]),
-    ]) },
+        Section::table("What to change", "plan check", "/changes", &[("Why", "why", Text), ("How", "how", Text)]),
+    ]),
 ];
-
-/// The arguments of an action, if `line` is one of those that a button can have.
-pub(crate) fn action(line: &str) -> Option<Vec<String>> {
-    let words: Vec<&str> = line.split(' ').collect();
-    let is_name = |word: &str| word.starts_with(char::is_alphanumeric) && word.len() <= 64;
-    let fits = |(pattern, word): (&str, &&str)| pattern == *word || (pattern.starts_with('{') && is_name(word));
-    let sections = PAGES.iter().flat_map(|page| page.sections);
-    let mut actions = sections.flat_map(|section| section.of_rows.iter().chain(section.of_all));
-    let is_known = actions
-        .any(|(_, command)| command.split(' ').count() == words.len() && command.split(' ').zip(&words).all(fits));
-    is_known.then(|| words.into_iter().map(str::to_owned).collect())
-}

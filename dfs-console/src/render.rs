@@ -1,219 +1,243 @@
 //! Turns what commands print into HTML. The templates escape every value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use askama::Template;
-use dfs_common::units::readable_size;
+use futures_util::future::join_all;
 use serde_json::Value;
 
+use crate::cells::{Cell, cell, in_address, plain};
+use crate::charts::{Chart, charts};
 use crate::commands::Commands;
-use crate::pages::{Action, Column, Form, PAGES, Page, Section};
+use crate::layout::{Action, Body, Column, Input, Page, Section, Standing};
+use crate::overview::{Card, cards};
+use crate::pages::PAGES;
+use crate::picture::{Picture, picture};
+use crate::template::{self, Unfit, Word};
 
 /// Of a longer list, a table shows the end.
 const ROWS_MAX: usize = 200;
 
-#[derive(Debug, Default)]
-struct Cell {
-    text: String,
-    /// `good`, `poor` or `bad`.
-    mood: &'static str,
-    percent: Option<u64>,
-    link: Option<String>,
-}
+const HISTORY: &str = "history --period={period}";
 
+pub(crate) type Fields = BTreeMap<String, String>;
+
+/// Who asks, and with which credentials their commands run.
 #[derive(Debug)]
-struct Row {
-    cells: Vec<Cell>,
-    /// Label and command.
-    actions: Vec<(&'static str, String)>,
-}
-
-#[derive(Debug, Default)]
-struct Shown {
-    title: &'static str,
-    command: String,
-    head: Vec<&'static str>,
-    rows: Vec<Row>,
-    left_out: usize,
-    has_row_actions: bool,
-    actions: Vec<(&'static str, String)>,
-    text: String,
-    error: String,
-}
-
-#[derive(Debug, Template)]
-#[template(path = "sections.html")]
-struct Body<'a> {
-    page: &'a str,
-    sections: Vec<Shown>,
-    form_token: &'a str,
-}
-
-#[derive(Debug, Template)]
-#[template(path = "page.html")]
-struct Whole<'a> {
-    pages: &'a [Page],
-    page: &'a Page,
-    /// Label, name and value.
-    inputs: Vec<(&'a str, &'a str, &'a str)>,
-    notice: &'a str,
-    sections: String,
+pub(crate) struct Visitor {
+    /// `None`: they have come with one of the console's tokens.
+    pub(crate) user: Option<String>,
+    pub(crate) standing: Standing,
+    pub(crate) commands: Arc<Commands>,
+    pub(crate) form_token: String,
 }
 
 /// What one request asks for.
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) page: &'static Page,
-    pub(crate) query: BTreeMap<String, String>,
-    /// `None`: a viewer asks, who gets no buttons.
-    pub(crate) form_token: Option<String>,
+    pub(crate) query: Fields,
+    pub(crate) visitor: Visitor,
+}
+
+#[derive(Debug)]
+struct Button {
+    action: &'static Action,
+    /// Unique on the page.
+    id: String,
+    /// The values that people do not type.
+    values: Vec<(&'static str, String)>,
+    subject: String,
+}
+
+#[derive(Debug)]
+struct Row {
+    cells: Vec<Cell>,
+    buttons: Vec<Button>,
+}
+
+#[derive(Debug)]
+struct Table {
+    head: Vec<&'static str>,
+    rows: Vec<Row>,
+    left_out: usize,
+    has_buttons: bool,
+}
+
+#[derive(Debug)]
+enum Content {
+    Failed(String),
+    Printed(String),
+    Table(Table),
+    Cards(Vec<Card>),
+    Charts(Vec<Chart>),
+    Picture(Picture),
+}
+
+#[derive(Debug)]
+struct Shown {
+    section: &'static Section,
+    command: String,
+    content: Content,
+    buttons: Vec<Button>,
+}
+
+#[derive(Debug, Template)]
+#[template(path = "sections.html")]
+struct Sections<'a> {
+    asked: &'a Asked,
+    sections: Vec<Shown>,
+}
+
+#[derive(Debug, Template)]
+#[template(path = "page.html")]
+struct Whole<'a> {
+    asked: &'a Asked,
+    groups: Vec<Vec<&'static Page>>,
+    notice: Option<&'a Result<String, String>>,
+    sections: String,
+}
+
+#[derive(Debug, Template)]
+#[template(path = "login.html")]
+pub(crate) struct LoginPage<'a> {
+    /// Whether passphrases would be safe on their way here.
+    pub(crate) is_private: bool,
+    pub(crate) refusal: &'a str,
 }
 
 impl Asked {
-    fn inputs(&self) -> impl Iterator<Item = (&'static str, &'static str, &str)> {
-        self.page.inputs.iter().map(|&(label, option)| {
-            let name = option.strip_prefix("--").unwrap_or("id");
-            (label, name, self.query.get(name).map_or("", |value| value.trim()))
-        })
+    fn typed(&self, key: &str) -> String {
+        self.query.get(key).cloned().unwrap_or_default()
     }
 
-    pub(crate) async fn whole(&self, commands: &Commands, notice: &str) -> askama::Result<String> {
-        let sections = self.sections(commands).await?;
-        let (page, inputs) = (self.page, self.inputs().collect());
-        Whole {
-            pages: PAGES,
-            page,
-            inputs,
+    fn period(&self) -> &str {
+        self.query.get("period").map_or("hour", String::as_str)
+    }
+
+    /// The page's address with what was typed. `end` follows its name.
+    fn address(&self, end: &str) -> String {
+        let pairs = self
+            .query
+            .iter()
+            .map(|(key, value)| format!("{}={}", in_address(key), in_address(value)));
+        let query = pairs.collect::<Vec<_>>().join("&");
+        format!(
+            "/{}{end}{}{query}",
+            self.page.name,
+            if query.is_empty() { "" } else { "?" }
+        )
+    }
+
+    pub(crate) async fn whole(&self, notice: Option<&Result<String, String>>) -> askama::Result<String> {
+        let pages: Vec<_> = PAGES
+            .iter()
+            .filter(|it| it.seen_from <= self.visitor.standing)
+            .collect();
+        let groups = pages.chunk_by(|one, other| one.group == other.group);
+        let whole = Whole {
+            asked: self,
+            groups: groups.map(<[_]>::to_vec).collect(),
             notice,
-            sections,
-        }
-        .render()
+            sections: self.sections().await?,
+        };
+        whole.render()
     }
 
-    pub(crate) async fn sections(&self, commands: &Commands) -> askama::Result<String> {
-        let (mut sections, mut printed) = (Vec::new(), BTreeMap::new());
-        for (index, section) in self.page.sections.iter().enumerate() {
-            let mut arguments: Vec<String> = section.command.split(' ').map(str::to_owned).collect();
-            let given = self
-                .inputs()
-                .filter(|(.., value)| !value.is_empty() && index + 1 == self.page.sections.len());
-            for (_, name, value) in given {
-                match name {
-                    "id" if value.bytes().all(|byte| byte.is_ascii_hexdigit()) => arguments.push(value.to_owned()),
-                    "id" => {}
-                    option => arguments.push(format!("--{option}={value}")),
-                }
-            }
-            let command = arguments.join(" ");
-            if !section.columns.is_empty() {
-                arguments.push("--output=json".to_owned());
-            } else if command == section.command {
-                continue;
-            }
-            if !printed.contains_key(&command) {
-                printed.insert(command.clone(), commands.run(&arguments).await);
-            }
-            let shown = printed[&command].clone().and_then(|text| self.show(section, text));
-            let shown = shown.unwrap_or_else(|error| Shown {
-                error,
-                ..Shown::default()
+    pub(crate) async fn sections(&self) -> askama::Result<String> {
+        let words = |command| template::fill(command, |key| self.typed(key));
+        let all = self.page.sections.iter();
+        let wanted: Vec<_> = all.map(|section| (section, words(section.command))).collect();
+        // Sections share the answer of a command.
+        let commands = wanted
+            .iter()
+            .filter_map(|(section, words)| Some((words.as_ref().ok()?, matches!(section.body, Body::Printed))));
+        let answers = commands
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .map(async |(words, is_printed)| {
+                let commands = &self.visitor.commands;
+                let answer = if is_printed {
+                    commands.run(words).await.map(Value::from)
+                } else {
+                    commands.json(words).await
+                };
+                (words.clone(), answer)
             });
-            sections.push(Shown {
-                title: section.title,
+        let answers: BTreeMap<_, _> = join_all(answers).await.into_iter().collect();
+        let history = words(HISTORY).ok().and_then(|words| answers.get(&words)?.as_ref().ok());
+        let shown = wanted.iter().enumerate().filter_map(|(place, (section, words))| {
+            let (command, answer) = match words {
+                Err(Unfit::Missing(_)) => return None,
+                Err(unfit) => (String::new(), &Err(unfit.to_string())),
+                Ok(words) => (Word::line(words), &answers[words]),
+            };
+            let buttons = answer
+                .as_ref()
+                .map(|all| self.buttons(section.of_all, all, &place.to_string()));
+            Some(Shown {
+                section,
                 command,
-                ..shown
-            });
-        }
-        let (page, form_token) = (self.page.name, self.form_token.as_deref().unwrap_or_default());
-        Body {
-            page,
-            sections,
-            form_token,
-        }
-        .render()
+                buttons: buttons.unwrap_or_default(),
+                content: match (answer, section.body) {
+                    (Err(error), _) => Content::Failed(error.clone()),
+                    (Ok(text), Body::Printed) => Content::Printed(plain(text)),
+                    (Ok(all), Body::Table(columns)) => Content::Table(self.table((place, section), columns, all)),
+                    (Ok(status), Body::Summary) => Content::Cards(cards(status, history.unwrap_or(&Value::Null))),
+                    (Ok(history), Body::Charts) => Content::Charts(charts(history)),
+                    (Ok(status), Body::Picture) => Content::Picture(picture(status)),
+                },
+            })
+        });
+        let sections = shown.collect();
+        Sections { asked: self, sections }.render()
     }
 
-    fn show(&self, section: &Section, text: String) -> Result<Shown, String> {
-        if section.columns.is_empty() {
-            return Ok(Shown {
-                text,
-                ..Shown::default()
-            });
-        }
-        let all: Value =
-            serde_json::from_str(&text).map_err(|error| format!("the answer is not understood: {error}"))?;
+    fn table(&self, (place, section): (usize, &Section), columns: &[Column], all: &Value) -> Table {
         let found = all.pointer(section.at).unwrap_or(&Value::Null);
-        let rows = found.as_array().map_or(std::slice::from_ref(found), Vec::as_slice);
+        let rows = match found {
+            Value::Array(rows) => rows.clone(),
+            Value::Null => Vec::new(),
+            row => vec![row.clone()],
+        };
+        let rows = (section.arrange)(rows);
         let left_out = rows.len().saturating_sub(ROWS_MAX);
-        let actions = |actions: &[Action], row: &Value| -> Vec<_> {
-            let word = |word: &str| {
-                word.strip_prefix('{')
-                    .map_or_else(|| word.to_owned(), |key| plain(&row[key.trim_end_matches('}')]))
-            };
-            let allowed = actions.iter().filter(|_| self.form_token.is_some());
-            allowed
-                .map(|(label, command)| (*label, command.split(' ').map(word).collect::<Vec<_>>().join(" ")))
-                .collect()
-        };
-        let row = |row: &Value| Row {
-            cells: section.columns.iter().map(|column| cell(row, column)).collect(),
-            actions: actions(section.of_rows, row),
-        };
-        Ok(Shown {
-            head: section.columns.iter().map(|(head, ..)| *head).collect(),
-            rows: rows[left_out..].iter().map(row).collect(),
+        let rows = rows[left_out..].iter().enumerate().map(|(number, row)| Row {
+            cells: columns.iter().map(|column| cell(row, column)).collect(),
+            buttons: self.buttons(section.of_rows, row, &format!("{place}-{number}")),
+        });
+        let rows: Vec<_> = rows.collect();
+        Table {
+            head: columns.iter().map(|(head, ..)| *head).collect(),
+            has_buttons: rows.iter().any(|row| !row.buttons.is_empty()),
+            rows,
             left_out,
-            has_row_actions: !actions(section.of_rows, &Value::Null).is_empty(),
-            actions: actions(section.of_all, &Value::Null),
-            ..Shown::default()
-        })
-    }
-}
-
-fn plain(value: &Value) -> String {
-    match value {
-        Value::Null => "-".to_owned(),
-        Value::Bool(yes) => if *yes { "yes" } else { "no" }.to_owned(),
-        Value::String(text) => text.clone(),
-        Value::Number(number) if number.is_f64() => format!("{:.3}", number.as_f64().unwrap_or_default()),
-        Value::Array(items) => items.iter().map(plain).collect::<Vec<_>>().join(", "),
-        other => other.to_string(),
-    }
-}
-
-fn cell(row: &Value, &(_, key, form): &Column) -> Cell {
-    let value = row.pointer(&format!("/{key}")).unwrap_or(&Value::Null);
-    let mut cell = Cell {
-        text: plain(value),
-        ..Cell::default()
-    };
-    match (form, value.as_u64()) {
-        (Form::Bytes, Some(bytes)) => cell.text = readable_size(bytes),
-        (Form::Nanoseconds, Some(ns)) => cell.text = format!("{:.1} ms", ns as f64 / 1e6),
-        (Form::ShareOf(whole), Some(bytes)) => {
-            let whole = row[whole].as_u64().filter(|&whole| whole > 0);
-            cell.percent = whole.map(|whole| (u128::from(bytes) * 100 / u128::from(whole)) as u64);
-            cell.text = readable_size(bytes)
-                + &whole
-                    .map(|whole| format!(" of {}", readable_size(whole)))
-                    .unwrap_or_default();
         }
-        (Form::State, _) => {
-            cell.mood = match cell.text.as_str() {
-                "ok" | "up" | "leader" | "follower" | "cleared" | "low" => "good",
-                "degraded" | "raised" | "medium" => "poor",
-                _ => "bad",
-            };
-        }
-        (Form::Members, _) => {
-            let members = value.as_array().into_iter().flatten();
-            let members: Vec<_> = members
-                .map(|it| format!("{} {}", plain(&it["name"]), plain(&it["state"])))
+    }
+
+    fn buttons(&self, actions: &'static [Action], row: &Value, id: &str) -> Vec<Button> {
+        let offered = actions
+            .iter()
+            .filter(|it| self.visitor.standing != Standing::Viewer && (it.applies)(row));
+        let buttons = offered.enumerate().map(|(number, action)| {
+            let is_typed = |key: &&str| action.inputs.iter().any(|(_, typed, _): &Input| typed == key);
+            let value = |key| (key, row.get(key).map_or_else(|| self.typed(key), plain));
+            let values: Vec<_> = template::keys(action.command)
+                .filter(|key| !is_typed(key))
+                .map(value)
                 .collect();
-            cell.text = members.join(", ");
-        }
-        (Form::Trace, _) => cell.link = Some(format!("/traces?id={}#why", cell.text)),
-        _ => {}
+            Button {
+                action,
+                id: format!("ask-{id}-{number}"),
+                subject: values
+                    .iter()
+                    .map(|(_, value)| value.as_str())
+                    .collect::<Vec<_>>()
+                    .join(" "),
+                values,
+            }
+        });
+        buttons.collect()
     }
-    cell
 }

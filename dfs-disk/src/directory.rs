@@ -52,30 +52,52 @@ pub struct LockedDirectory {
     lock: File,
     cluster: ClusterId,
     node: NodeName,
+    format: u32,
 }
 
 impl LockedDirectory {
     /// Creates the directory if it does not exist, locks it, and checks or records its owner.
     /// Upgrades it if it has an earlier format.
     pub fn open(format: Format<'_>, path: &Path, cluster: ClusterId, node: NodeName) -> Result<Self, Unusable> {
+        Self::open_unfinalized((format, format), path, cluster, node)
+    }
+
+    /// The same, but a directory gets only the format `before` until [`Self::finalize`] is called.
+    pub fn open_unfinalized(
+        (before, after): (Format<'_>, Format<'_>),
+        path: &Path,
+        cluster: ClusterId,
+        node: NodeName,
+    ) -> Result<Self, Unusable> {
         fs::create_dir_all(path).map_err(Unusable::Create)?;
-        let directory = Self {
+        let mut directory = Self {
             path: path.to_path_buf(),
             lock: lock(&path.join(LOCK_FILE))?,
             cluster,
             node,
+            format: before.version(),
         };
         match read_small(&path.join(NODE_FILE)) {
             Ok(bytes) => {
                 let found = check(&bytes, cluster, node)?;
+                let format = if found.format > before.version() { after } else { before };
                 format.ensure(found, &directory).map_err(Unusable::Format)?;
+                directory.format = format.version();
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                directory.record(format.mark()).map_err(Unusable::WriteNodeFile)?;
+                directory.record(before.mark()).map_err(Unusable::WriteNodeFile)?;
             }
             Err(error) => return Err(Unusable::ReadNodeFile(error)),
         }
         Ok(directory)
+    }
+
+    /// From now on, the release before refuses the directory.
+    pub fn finalize(&self, format: Format<'_>) -> io::Result<()> {
+        if self.format < format.version() {
+            self.record(format.finalized(self.format))?;
+        }
+        Ok(())
     }
 
     pub fn path(&self) -> &Path {
@@ -241,6 +263,28 @@ mod tests {
         assert_eq!(calls.get(), 4);
         assert_eq!(fs::read(path.join("new")).unwrap(), b"CONTENT");
         assert!(!path.join("old").exists());
+    }
+
+    #[test]
+    fn the_release_before_opens_a_directory_until_it_is_finalized() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, cluster, node) = (directory.path(), ClusterId([1; 16]), NodeName::new(Role::Meta, 1));
+        let convert = |path: &Path| fs::write(path.join("converted"), "");
+        let next = Format {
+            upgrades: &[&[&convert]],
+            ..CURRENT
+        };
+        let open_next = || LockedDirectory::open_unfinalized((next.before_finalizing(1), next), path, cluster, node);
+        for _ in 0..2 {
+            open_next().unwrap();
+            LockedDirectory::open(CURRENT, path, cluster, node).unwrap();
+        }
+        open_next().unwrap().finalize(next).unwrap();
+        assert!(check_format(CURRENT, path).is_err() && !path.join("converted").exists());
+        open_next().unwrap().finalize(next).unwrap();
+        fs::remove_file(path.join("converted")).unwrap();
+        open_next().unwrap();
+        assert!(check_format(CURRENT, path).is_err() && !path.join("converted").exists());
     }
 
     #[test]

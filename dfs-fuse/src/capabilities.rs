@@ -74,6 +74,10 @@ fn wanted(lists: AccessLists) -> Vec<(InitFlags, &'static str)> {
     wanted
 }
 
+pub(crate) fn wanted_bits(lists: AccessLists) -> u64 {
+    wanted(lists).iter().fold(0, |all, (flag, _)| all | flag.bits())
+}
+
 /// A line for each feature that a kernel with these flags and this minor version lacks.
 fn missing(lists: AccessLists, offered: InitFlags, minor: u32) -> Vec<String> {
     let flags = wanted(lists).into_iter().filter(|(flag, _)| !offered.contains(*flag));

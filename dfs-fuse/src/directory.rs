@@ -5,8 +5,8 @@
 //! no request. Cookies are stable and rise, so dropping the answer loses nothing.
 //!
 //! A directory that this mount has made and nobody else has used is listed without the cluster. The
-//! handle then keeps all names until the listing starts again, because their cookies are valid only
-//! for it.
+//! handle then keeps all names until the listing starts again, because the group has other cookies for
+//! them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,6 +18,8 @@ use dfs_common::wire::namespace::{Attributes, DirectoryEntry, FileKind, ListedNa
 use dfs_common::{Error, ErrorCode, InodeId, Result};
 use fuser::FileHandle;
 use parking_lot::Mutex;
+
+use crate::own_cookies;
 
 /// Entries per answer with attributes. Each costs the kernel several microseconds. It asks for them
 /// only if the program looks at the entries, but it cannot know that at the start of a listing.
@@ -160,7 +162,29 @@ const fn cookie_of(offset: u64) -> u64 {
 
 impl Directories {
     pub(crate) fn open(&self, client: &Client, inode: InodeId) -> FileHandle {
-        let handle = self.next.fetch_add(1, Ordering::Relaxed);
+        self.open_as(client, inode, self.next.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// The number of the next handle, and those that are open.
+    pub(crate) fn handles(&self) -> (u64, Vec<(u64, InodeId)>) {
+        let open = self
+            .open
+            .lock()
+            .iter()
+            .map(|(&handle, open)| (handle, open.inode))
+            .collect();
+        (self.next.load(Ordering::Relaxed), open)
+    }
+
+    /// A listing goes on where it was, since its offsets do not depend on the handle.
+    pub(crate) fn restore(&self, client: &Client, next: u64, open: &[(u64, InodeId)]) {
+        self.next.store(next, Ordering::Relaxed);
+        for &(handle, inode) in open {
+            self.open_as(client, inode, handle);
+        }
+    }
+
+    fn open_as(&self, client: &Client, inode: InodeId, handle: u64) -> FileHandle {
         let directory = Arc::new(client.open_directory(inode));
         let recent = client.known_attributes(inode);
         let attributes = recent.or_else(|| self.seen.lock().get(&inode).cloned());
@@ -231,7 +255,7 @@ impl Directories {
         offset: u64,
     ) -> Result<Listing<ListedName>> {
         let after = cookie_of(offset);
-        let pages = self.pages(client, inode, handle, offset);
+        let pages = self.pages(client, inode, handle, offset).await?;
         let known = [pages.own.as_ref(), pages.names.as_ref()];
         if let Some(listing) = known.into_iter().flatten().find_map(|page| page.read_on(after)) {
             return Ok(listing);
@@ -265,7 +289,7 @@ impl Directories {
         offset: u64,
     ) -> Result<Listing<DirectoryEntry>> {
         let after = cookie_of(offset);
-        let pages = self.pages(client, inode, handle, offset);
+        let pages = self.pages(client, inode, handle, offset).await?;
         // Attributes in a listing make the kernel forget that a file has no access control list. If
         // it gets none at the start, it asks only for names.
         if offset == 0 && self.is_listed(inode) {
@@ -308,19 +332,28 @@ impl Directories {
     }
 
     /// What this handle has read. A read from the beginning starts anew, as rewinddir(3) promises.
-    fn pages(&self, client: &Client, inode: InodeId, handle: FileHandle, offset: u64) -> Pages {
-        if offset > 0 {
-            let open = self.open.lock();
-            return open.get(&handle.0).map(|open| open.pages.clone()).unwrap_or_default();
-        }
+    async fn pages(&self, client: &Client, inode: InodeId, handle: FileHandle, offset: u64) -> Result<Pages> {
         let fetched = Instant::now();
-        let own = client.own_names(inode);
+        let own = if offset == 0 {
+            client.own_names(inode).map(own_cookies::number)
+        } else {
+            let known = self.open.lock().get(&handle.0).map(|open| open.pages.clone());
+            let known = known.unwrap_or_default();
+            if known.is_read_on(cookie_of(offset)) {
+                return Ok(known);
+            }
+            let listing = own_cookies::listing_of(client, inode, offset).await;
+            let Some(names) = listing.map_err(ends_if_removed)? else {
+                return Ok(known);
+            };
+            Some(names)
+        };
         let pages = Pages {
             own: own.map(|names| Page::new(0, (names, true), fetched)),
             ..Pages::default()
         };
         self.update(handle, |old| *old = pages.clone());
-        pages
+        Ok(pages)
     }
 
     fn update(&self, handle: FileHandle, change: impl FnOnce(&mut Pages)) {

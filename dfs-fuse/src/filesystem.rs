@@ -28,6 +28,7 @@ use crate::convert::{self, Creation};
 use crate::handlers::{Asker, Handlers};
 use crate::kernel::Kernel;
 use crate::locks::Lock;
+use crate::resumed::Negotiated;
 use crate::stat::StatReply;
 use crate::transfer::Transfer;
 
@@ -36,7 +37,7 @@ pub(crate) struct Adapter {
     lists: AccessLists,
     root: InodeId,
     kernel: Arc<Kernel>,
-    handlers: Handlers,
+    pub(crate) handlers: Arc<Handlers>,
 }
 
 impl Adapter {
@@ -51,7 +52,7 @@ impl Adapter {
             lists,
             root: client.root(),
             kernel: Arc::clone(&kernel),
-            handlers: Handlers::new(client, runtime, kernel, lists, times),
+            handlers: Arc::new(Handlers::new(client, runtime, kernel, lists, times)),
         }
     }
 
@@ -83,6 +84,11 @@ const fn asker(handle: Option<FileHandle>) -> Asker {
 impl Filesystem for Adapter {
     fn init(&mut self, _request: &Request, config: &mut KernelConfig) -> io::Result<()> {
         capabilities::negotiate(config, self.lists);
+        let _ = self.kernel.negotiated.set(Negotiated {
+            version: (config.kernel_abi().0, config.kernel_abi().1),
+            offered: config.capabilities().bits(),
+            wanted: capabilities::wanted_bits(self.lists),
+        });
         let expires_names = config.capabilities().contains(InitFlags::FUSE_HAS_EXPIRE_ONLY);
         self.kernel.expires_names.store(expires_names, Ordering::Release);
         let maps = config.capabilities().contains(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
@@ -399,6 +405,7 @@ impl Filesystem for Adapter {
 
     fn statfs(&self, request: &Request, inode: INodeNo, reply: ReplyStatfs) {
         self.handlers.statfs(request, self.inode(inode), reply);
+        self.handlers.pause.park();
     }
 
     fn setxattr(

@@ -69,6 +69,7 @@ pub(crate) struct Kernel {
     pub(crate) expires_names: AtomicBool,
     /// It has `FUSE_DIRECT_IO_ALLOW_MMAP`.
     pub(crate) maps_direct_handles: AtomicBool,
+    pub(crate) negotiated: OnceLock<crate::resumed::Negotiated>,
     pub(crate) files: Arc<OpenFiles>,
     pub(crate) recent: Arc<Recent>,
 }
@@ -93,6 +94,7 @@ impl Kernel {
             lookup_threads: Default::default(),
             expires_names: AtomicBool::new(false),
             maps_direct_handles: AtomicBool::new(false),
+            negotiated: OnceLock::new(),
             files: Arc::default(),
             recent: Arc::default(),
         }

@@ -13,6 +13,7 @@ mod filesystem;
 mod following;
 mod groups;
 mod handlers;
+mod handover;
 mod ids;
 mod kernel;
 mod locks;
@@ -22,13 +23,16 @@ mod moved;
 mod notifications;
 mod open_files;
 mod operation;
+mod own_cookies;
 mod ownership;
+mod pause;
 mod permissions;
 mod privileges;
 mod processes;
 mod recent;
 mod requests;
 mod restarts;
+mod resumed;
 mod signals;
 mod stat;
 mod transfer;
@@ -36,7 +40,8 @@ mod wal;
 
 pub use access_times::AccessTimes;
 pub use following::Following;
+pub use handover::{Handover, NotReplaced};
 pub use mount::{
     Checks, Connection, IfInUse, MountError, MountOptions, Mounted, check_mount_point, mount, remount,
-    resolve_mount_point, unmount,
+    resolve_mount_point, resume, unmount,
 };

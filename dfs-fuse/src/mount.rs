@@ -11,6 +11,7 @@ use std::io::{self, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::thread;
@@ -24,10 +25,12 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::access_times::AccessTimes;
-use crate::capabilities::AccessLists;
+use crate::capabilities::{self, AccessLists};
 use crate::filesystem::Adapter;
+use crate::handover::{Handover, NotReplaced, Replace, Served};
 use crate::kernel::{Device, Kernel};
 use crate::mounts::{self, FILE_SYSTEM_TYPE};
+use crate::resumed;
 
 /// Window of sequential read-ahead. The kernel starts every FUSE mount with 128 KiB, which keeps
 /// one small request in flight; this window keeps several requests of 1 MiB in flight.
@@ -147,7 +150,8 @@ pub enum MountError {
 #[derive(Debug)]
 pub struct Mounted {
     mount_point: PathBuf,
-    ended: oneshot::Receiver<io::Result<()>>,
+    ended: tokio::sync::Mutex<oneshot::Receiver<io::Result<()>>>,
+    served: Served,
 }
 
 impl Mounted {
@@ -156,8 +160,14 @@ impl Mounted {
     ///
     /// # Errors
     /// If serving failed.
-    pub async fn ended(&mut self) -> io::Result<()> {
-        (&mut self.ended).await.unwrap_or(Ok(()))
+    pub async fn ended(&self) -> io::Result<()> {
+        (&mut *self.ended.lock().await).await.unwrap_or(Ok(()))
+    }
+
+    /// Brings the mount to rest, and calls `replace` with its state and its device. That must
+    /// replace this process, or else return why it cannot.
+    pub fn hand_over<'a>(&'a self, replace: Replace<'a>) -> Pin<Box<dyn Future<Output = NotReplaced> + 'a>> {
+        Box::pin(self.served.hand_over(&self.mount_point, replace))
     }
 
     #[must_use]
@@ -240,17 +250,40 @@ fn open_device() -> Result<File, MountError> {
 /// [`MountError::NoDevice`], [`MountError::Device`], [`MountError::NotPermitted`], or
 /// [`MountError::Mount`] with the kernel's error.
 pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Result<Mounted, MountError> {
+    serve(client, runtime, options, None)
+}
+
+/// Serves the mount of an earlier program. The client must have reopened its files. Nothing may
+/// touch the mount point before this returns.
+pub fn resume(
+    client: &Client,
+    runtime: &Handle,
+    options: &MountOptions,
+    earlier: (&Handover, &OwnedFd),
+) -> Result<Mounted, MountError> {
+    serve(client, runtime, options, Some(earlier))
+}
+
+const fn access_lists(options: &MountOptions) -> AccessLists {
+    match options.checks {
+        _ if !options.acl => AccessLists::Absent,
+        Checks::Cluster => AccessLists::Passed,
+        Checks::Kernel | Checks::Both => AccessLists::Obeyed,
+    }
+}
+
+fn serve(
+    client: &Client,
+    runtime: &Handle,
+    options: &MountOptions,
+    earlier: Option<(&Handover, &OwnedFd)>,
+) -> Result<Mounted, MountError> {
     let path = options.mount_point.clone();
     let failed = |source| MountError::Mount {
         path: path.clone(),
         source,
     };
-    let lists = match options.checks {
-        _ if !options.acl => AccessLists::Absent,
-        Checks::Cluster => AccessLists::Passed,
-        Checks::Kernel | Checks::Both => AccessLists::Obeyed,
-    };
-    let kernel = Arc::new(Kernel::new(client.root()));
+    let (lists, kernel) = (access_lists(options), Arc::new(Kernel::new(client.root())));
     let adapter = Adapter::new(
         client.clone(),
         runtime.clone(),
@@ -258,7 +291,8 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
         lists,
         options.times(),
     );
-    let config = session_config(options, runtime.metrics().num_workers());
+    let (handlers, threads) = (Arc::clone(&adapter.handlers), runtime.metrics().num_workers());
+    let config = session_config(options, threads);
     let is_root = rustix::process::geteuid().is_root();
     // Without a server the mount point would only give errors. A session of another user than root
     // unmounts by itself.
@@ -268,7 +302,11 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
         }
         failed(error)
     };
-    let session = if is_root {
+    let session = if let Some((handover, device)) = earlier {
+        handlers.restore(handover);
+        let features = (handover.negotiated, capabilities::wanted_bits(lists));
+        resumed::session(adapter, device, features, config).map_err(failed)?
+    } else if is_root {
         let device = mount_as_root(options)?;
         Session::from_fd(adapter, device, config.acl, config).map_err(unmounted)?
     } else {
@@ -294,7 +332,17 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
         number: connection.and_then(|connection| connection.number()),
         may_wait,
     });
+    let served = Served {
+        client: client.clone(),
+        handlers: Arc::clone(&handlers),
+        device: Arc::downgrade(&device),
+        threads,
+        negotiated: kernel.negotiated.get().copied().unwrap_or_default(),
+    };
     client.connect_kernel(kernel);
+    if let Some((handover, _)) = earlier {
+        handlers.go_on(handover, &device);
+    }
     let (ended, waiting) = oneshot::channel();
     thread::Builder::new()
         .name("fuse-session".into())
@@ -307,7 +355,8 @@ pub fn mount(client: &Client, runtime: &Handle, options: &MountOptions) -> Resul
     widen_read_ahead(&options.mount_point);
     Ok(Mounted {
         mount_point: options.mount_point.clone(),
-        ended: waiting,
+        ended: waiting.into(),
+        served,
     })
 }
 
@@ -336,7 +385,9 @@ pub fn remount(options: &MountOptions) -> Result<(), MountError> {
 fn session_config(options: &MountOptions, threads: usize) -> Config {
     let mut config = Config::default();
     config.n_threads = Some(threads);
-    config.clone_fd = true;
+    // A request can be answered only through the descriptor that has read it, and the next program
+    // gets one descriptor.
+    config.clone_fd = false;
     config.acl = if options.allow_other {
         SessionACL::All
     } else {

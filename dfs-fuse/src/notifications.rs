@@ -5,8 +5,10 @@ use std::fs::File;
 use std::io::Write;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
+use std::time::Instant;
 
 use dfs_common::{InodeId, ValidName};
+use parking_lot::{RwLock, RwLockWriteGuard};
 
 /// `FUSE_NOTIFY_INVAL_INODE`, `FUSE_NOTIFY_INVAL_ENTRY` and `FUSE_NOTIFY_STORE`.
 const INVALIDATE_INODE: i32 = 2;
@@ -18,6 +20,14 @@ const EXPIRE_ONLY: u32 = 1;
 
 /// A `fuse_out_header` and three words.
 const NOTIFICATION_BYTES: u32 = 40;
+
+/// Shared by the notifications that can wait in the kernel.
+static WAITING: RwLock<()> = RwLock::new(());
+
+/// Waits for those, and keeps further ones back until the result is dropped.
+pub(crate) fn stop(deadline: Instant) -> Option<RwLockWriteGuard<'static, ()>> {
+    WAITING.try_write_until(deadline)
+}
 
 fn notification(code: i32, data_bytes: u32, inode: InodeId, offset: i64, last_word: [u8; 8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(NOTIFICATION_BYTES as usize);
@@ -43,6 +53,7 @@ pub(crate) fn drop_pages(mut device: &File, inode: InodeId, range: Range<u64>) {
     let (Ok(offset), false) = (i64::try_from(range.start), range.is_empty()) else {
         return;
     };
+    let _waiting = WAITING.read();
     // A length of 0 means up to the end.
     let length = i64::try_from(range.end).map_or(0, |end| end - offset);
     let _ = device.write_all(&notification(INVALIDATE_INODE, 0, inode, offset, length.to_ne_bytes()));
@@ -63,6 +74,7 @@ pub(crate) fn expire_name(mut device: &File, directory: InodeId, name: &ValidNam
         name,
         &[0],
     ];
+    let _waiting = WAITING.read();
     let error = device.write_all(&bytes.concat()).err();
     error.is_none_or(|error| error.kind() == std::io::ErrorKind::NotFound)
 }
@@ -91,6 +103,7 @@ pub(crate) fn extend(device: &File, inode: InodeId, length_bytes: u64) {
             iov_len: 1,
         },
     ];
+    let _waiting = WAITING.read();
     // SAFETY: `parts` and `header` outlive the call, which only reads. The kernel checks each
     // address itself, and answers the null pointer with EFAULT.
     unsafe { libc::writev(device.as_raw_fd(), parts.as_ptr(), 2) };

@@ -45,6 +45,16 @@ pub(crate) struct PrivilegedFiles {
 }
 
 impl PrivilegedFiles {
+    pub(crate) fn all(&self) -> (Vec<InodeId>, Vec<FileHandleId>) {
+        let with_set_id = self.with_set_id.lock().iter().copied().collect();
+        (with_set_id, self.appending.lock().iter().copied().collect())
+    }
+
+    pub(crate) fn restore(&self, with_set_id: &[InodeId], appending: &[FileHandleId]) {
+        self.with_set_id.lock().extend(with_set_id);
+        self.appending.lock().extend(appending);
+    }
+
     /// Remembers what these attributes show.
     pub(crate) fn note(&self, attributes: &Attributes) {
         let mut files = self.with_set_id.lock();

@@ -70,6 +70,17 @@ impl Subject {
         }
     }
 
+    pub(crate) const fn of_lock(call: &crate::pause::LockCall) -> Self {
+        Self {
+            operation: Operation::Setlk,
+            inode: call.inode,
+            thread: call.thread,
+            changes: false,
+            uid: call.uid,
+            bytes: 0,
+        }
+    }
+
     pub(crate) const fn thread(&self) -> u32 {
         self.thread
     }
@@ -127,6 +138,10 @@ impl Requests {
 
     pub(crate) fn recent(&self) -> &Arc<Recent> {
         &self.recent
+    }
+
+    pub(crate) fn in_progress(&self) -> usize {
+        REQUESTS_IN_PROGRESS + LOCKS_IN_PROGRESS - self.slots.available_permits() - self.waiters.available_permits()
     }
 
     /// Runs `work` and passes its result to `answer`, exactly once. If the caller is killed before

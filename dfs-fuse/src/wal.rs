@@ -43,6 +43,14 @@ pub(crate) struct WalIndexes {
 }
 
 impl WalIndexes {
+    pub(crate) fn all(&self) -> Vec<InodeId> {
+        self.files.lock().keys().copied().collect()
+    }
+
+    pub(crate) fn restore(&self, all: &[InodeId]) {
+        self.files.lock().extend(all.iter().map(|&inode| (inode, false)));
+    }
+
     /// The kernel gets this name.
     pub(crate) fn note(&self, name: &ValidName, inode: InodeId) {
         if name.as_bytes().ends_with(SUFFIX) {

@@ -153,6 +153,15 @@ impl KeyServer {
         })
     }
 
+    /// Tells whether this server follows a leader and may vote.
+    pub fn readiness(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let engine = Arc::downgrade(&self.engine);
+        move || {
+            let status = engine.upgrade().map(|engine| engine.status());
+            status.is_some_and(|status| status.leadership.leader.is_some() && !status.joining)
+        }
+    }
+
     /// Serves until `shutdown`.
     ///
     /// # Errors

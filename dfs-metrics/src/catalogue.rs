@@ -8,6 +8,7 @@ use crate::failure::Failure::{Denied, Failed, Redirected};
 use crate::operations::{Names, Operation, Operations, Work};
 
 const META: &[Role] = &[Role::Meta];
+const ANY_SERVER: &[Role] = &[Role::Meta, Role::Storage, Role::Keys];
 const STORAGE: &[Role] = &[Role::Storage];
 const MOUNTS: &[Role] = &[Role::Client];
 const SERVERS: &[Role] = &[Role::Meta, Role::Storage];
@@ -244,7 +245,11 @@ singles! {
         MaxDescriptors = "process_max_fds", None, Gauge, ALL, "File descriptors that the process may open.";
         StartTime = "process_start_time", Seconds, Gauge, ALL, "When the program began, in seconds since 1970.";
         RecentPanics = "dfs_recent_panics", None, Gauge, ALL, "Bugs in dfs that the process met within the last hour.";
+        Protocol = "dfs_protocol", None, Gauge, ALL, "The newest protocol that the program speaks.";
+        Ready = "dfs_ready", None, Gauge, ANY_SERVER, "1 once the server has caught up with its group or its chains.";
 
+        ClusterProtocol = "dfs_cluster_protocol", None, Gauge, META,
+            "The protocol of the last upgrade that was finalized.";
         Leads = "dfs_metadata_leads", None, Gauge, META, "1 if this server leads the metadata group.";
         BannedServers = "dfs_metadata_banned_servers", None, Gauge, META,
             "Metadata servers that have contradicted themselves, and have not been replaced.";

@@ -1,4 +1,4 @@
-//! The HTTP server from which Prometheus fetches the metrics.
+//! The HTTP server from which Prometheus fetches the metrics. It also answers probes.
 //!
 //! It has a thread of its own, so that scrapes do not delay the work of the process. Connections
 //! are few, end soon, and carry one request each. If there are too many, the oldest one is closed:
@@ -57,12 +57,18 @@ pub fn export(
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let read = move |readings: &mut Readings| {
         readings.set(Reading::StartTime, since.as_secs_f64());
+        readings.set(Reading::Protocol, dfs_common::wire::PROTOCOL_VERSION.into());
         read(readings);
     };
-    let pages = Arc::new(Pages::new(registry(Metrics {
-        process: process.into(),
-        read,
-    })));
+    let (process, read) = (process.into(), Arc::new(read));
+    let probe = Arc::clone(&read);
+    let read = move |readings: &mut Readings| read(readings);
+    let is_ready = move || {
+        let mut readings = Readings::new();
+        probe(&mut readings);
+        readings.get(Reading::Ready).is_none_or(|ready| ready > 0.0)
+    };
+    let pages = Arc::new(Pages::new(registry(Metrics { process, read }), Box::new(is_ready)));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     std::thread::Builder::new()
         .name("dfs-metrics".into())
@@ -75,14 +81,24 @@ pub fn export(
 struct Pages {
     registry: Registry,
     made: Mutex<[Option<(Instant, Bytes)>; 2]>,
+    probe: Box<dyn Fn() -> bool + Send + Sync>,
+    probed: Mutex<Option<(Instant, bool)>>,
 }
 
 impl Pages {
-    fn new(registry: Registry) -> Self {
+    fn new(registry: Registry, probe: Box<dyn Fn() -> bool + Send + Sync>) -> Self {
         Self {
             registry,
             made: Mutex::default(),
+            probe,
+            probed: Mutex::default(),
         }
+    }
+
+    fn is_ready(&self) -> bool {
+        let mut last = self.probed.lock();
+        last.take_if(|(at, _)| at.elapsed() >= PAGE_AGE);
+        last.get_or_insert_with(|| (Instant::now(), (self.probe)())).1
     }
 
     fn get(&self, format: Format) -> Result<Bytes, std::fmt::Error> {
@@ -163,8 +179,14 @@ fn answer<B>(request: &Request<B>, pages: &Pages) -> Response<Full<Bytes>> {
             .insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
-    if !matches!(request.uri().path(), "/" | "/metrics") {
-        *response.status_mut() = StatusCode::NOT_FOUND;
+    let status = match request.uri().path() {
+        "/" | "/metrics" => None,
+        "/ready" if !pages.is_ready() => Some(StatusCode::SERVICE_UNAVAILABLE),
+        "/ready" | "/alive" => Some(StatusCode::OK),
+        _ => Some(StatusCode::NOT_FOUND),
+    };
+    if let Some(status) = status {
+        *response.status_mut() = status;
         return response;
     }
     let accept = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok());
@@ -202,7 +224,7 @@ mod tests {
         let taken = Taken::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let address = taken.local_addr().unwrap();
         drop(taken);
-        export(Role::Storage, address, |_| {}).unwrap();
+        export(Role::Storage, address, |readings| readings.set(Reading::Ready, 0.0)).unwrap();
         let end = Instant::now() + Duration::from_secs(5);
         while Client::connect(address).is_err() {
             assert!(Instant::now() < end, "nobody listens");
@@ -241,6 +263,13 @@ mod tests {
             newer.contains("application/openmetrics-text") && newer.ends_with("# EOF\n"),
             "{newer}"
         );
+    }
+
+    #[test]
+    fn a_server_that_catches_up_is_alive_and_not_ready() {
+        let address = start();
+        assert!(ask(address, b"GET /alive HTTP/1.1\r\nHost: x\r\n\r\n").starts_with("HTTP/1.1 200"));
+        assert!(ask(address, b"GET /ready HTTP/1.1\r\nHost: x\r\n\r\n").starts_with("HTTP/1.1 503"));
     }
 
     #[test]

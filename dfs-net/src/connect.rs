@@ -192,9 +192,10 @@ impl There {
             }
         };
         local.socket.met(address.ip());
+        let protocols = *local.protocols.lock();
         let hello = codec::encode(&(
             Hello {
-                protocols: local.protocols,
+                protocols,
                 cluster: local.cluster,
             },
             lane,
@@ -215,13 +216,13 @@ impl There {
             (Err(error), None) => return Err(error),
         };
         let (hello, met): (Hello, Introduction) = codec::decode(&answer)?;
-        let protocol = hello.protocols.common(local.protocols);
+        let protocol = hello.protocols.common(protocols);
         let Some(protocol) = protocol.filter(|_| hello.cluster == local.cluster) else {
             connection.close(VarInt::from_u32(REFUSED), b"another protocol or cluster");
             return Err(self.refused(
                 format!(
                     "it speaks {} for cluster {}, this is {} for cluster {}",
-                    hello.protocols, hello.cluster, local.protocols, local.cluster
+                    hello.protocols, hello.cluster, protocols, local.cluster
                 )
                 .into(),
             ));

@@ -132,6 +132,12 @@ impl Endpoint {
         }
     }
 
+    /// From now on, makes no connection with a program that speaks only earlier protocols.
+    pub fn require_protocol(&self, oldest: u32) {
+        let mut protocols = self.inner.local.protocols.lock();
+        protocols.oldest = oldest.clamp(protocols.oldest, protocols.newest);
+    }
+
     /// [`Self::require`] for each of these.
     pub fn refuse(&self, revoked: &Revoked) {
         for (&name, &issue) in revoked {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::members::{GuestRequest, GuestResponse};
-use dfs_common::wire::{ALPN, PROTOCOL_VERSION};
+use dfs_common::wire::{ALPN, Protocols};
 use dfs_common::{Cause, ErrorCode, NodeName, Reason, codec};
 use dfs_crypto::certificate::{Fingerprint, dns_name};
 use dfs_crypto::tls;
@@ -33,7 +33,7 @@ const TRANSFER: Duration = Duration::from_secs(2);
 const WORK: Duration = Duration::from_secs(15);
 
 #[derive(Debug, thiserror::Error)]
-#[error("this key server speaks protocol {PROTOCOL_VERSION}; use the same version of dfs")]
+#[error("this key server speaks {}; use the same version of dfs", Protocols::OURS)]
 struct OtherProtocol;
 
 impl Reason for OtherProtocol {
@@ -77,7 +77,9 @@ pub(crate) async fn attend<F: Future<Output = GuestResponse>>(
         Some((send, recv.read_to_end(MESSAGE_MAX_BYTES).await.ok()?))
     };
     let (mut send, request) = timeout(TRANSFER, read).await.ok()??;
-    let answer = match request.strip_prefix(&PROTOCOL_VERSION.to_le_bytes()).map(codec::decode) {
+    let spoken = request.split_first_chunk();
+    let spoken = spoken.filter(|(version, _)| Protocols::OURS.contains(u32::from_le_bytes(**version)));
+    let answer = match spoken.map(|(_, request)| codec::decode(request)) {
         Some(Ok(request)) => timeout(WORK, answer(request)).await.ok()?,
         Some(Err(error)) => GuestResponse::Failed(error),
         None => GuestResponse::Failed(OtherProtocol.into()),
@@ -116,7 +118,8 @@ pub async fn ask_as_guest(
         Some(reason) => NetError::Refused { peer, address, reason },
         None => unreachable(error.into()),
     })?;
-    let request = [&PROTOCOL_VERSION.to_le_bytes()[..], &codec::encode(request)?].concat();
+    // Nothing is negotiated here, and the server may be of the release before.
+    let request = [&Protocols::OURS.oldest.to_le_bytes()[..], &codec::encode(request)?].concat();
     let exchange = async {
         let (mut send, mut recv) = connection.open_bi().await?;
         send.write_all(&request).await?;

@@ -27,7 +27,7 @@ pub(crate) struct Local {
     pub(crate) socket: Arc<Sieved>,
     pub(crate) cluster: ClusterId,
     pub(crate) name: NodeName,
-    pub(crate) protocols: Protocols,
+    pub(crate) protocols: Mutex<Protocols>,
     /// Unique to each endpoint.
     pub(crate) incarnation: Incarnation,
     pub(crate) address: SocketAddr,
@@ -91,7 +91,7 @@ impl Local {
             socket,
             cluster: credentials.cluster(),
             name: credentials.name(),
-            protocols,
+            protocols: Mutex::new(protocols),
             incarnation,
             address,
             watch_secret: Arc::new(WatchSecret::draw()?),

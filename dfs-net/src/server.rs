@@ -291,15 +291,16 @@ fn establish<'a>(
             .map_err(|error| refuse(&connection, format!("no greeting: {error}")))?;
         let (hello, lane): (Hello, Lane) =
             codec::decode(&hello).map_err(|error| refuse(&connection, format!("no greeting: {error}")))?;
-        let Some(protocol) = hello.protocols.common(endpoint.protocols) else {
+        let protocols = *endpoint.protocols.lock();
+        let Some(protocol) = hello.protocols.common(protocols) else {
             let reason = format!(
                 "{} speaks {}, {} speaks {}: upgrade the older one",
-                identity.name, hello.protocols, endpoint.name, endpoint.protocols
+                identity.name, hello.protocols, endpoint.name, protocols
             );
             return Err(refuse(&connection, reason));
         };
         let hello = Hello {
-            protocols: endpoint.protocols,
+            protocols,
             cluster: endpoint.cluster,
         };
         let answer = codec::encode(&(hello, endpoint.introduction(identity.name))).map_err(|_| None)?;

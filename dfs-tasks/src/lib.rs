@@ -18,6 +18,7 @@ pub mod inline;
 mod keep;
 mod on_request;
 mod panics;
+mod program;
 pub mod recent_log;
 pub mod recorder;
 mod shelf;
@@ -28,6 +29,7 @@ pub use contained::{contained, tolerated};
 pub use keep::keep;
 pub use on_request::panic_if_requested;
 pub use panics::{recent, restore, saved, watch};
+pub use program::program;
 pub use shelf::Shelf;
 pub use span::Span;
 
@@ -44,7 +46,10 @@ pub fn observe(question: Question) -> Answer {
         Question::Cpu => Answer::Cpu {
             ns_per_core: cpu_ns_per_core(),
         },
-        Question::Intervals { .. } | Question::Notes { .. } | Question::Follow(_) => Answer::Nothing,
+        Question::Program => Answer::Program(program()),
+        Question::Intervals { .. } | Question::Notes { .. } | Question::History { .. } | Question::Follow(_) => {
+            Answer::Nothing
+        }
     }
 }
 

@@ -114,6 +114,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("dfs-otlp", &["dfs-common", "dfs-http", "dfs-metrics", "dfs-tasks"]),
     ("dfs-console", &["dfs-common"]),
+    ("dfs-csi", &[]),
     (
         "dfs-cli",
         &[
@@ -122,6 +123,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "dfs-sla",
             "dfs-otlp",
             "dfs-console",
+            "dfs-csi",
             "dfs-common",
             "dfs-audit",
             "dfs-chain",

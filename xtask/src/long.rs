@@ -101,6 +101,8 @@ const ALL: &[Long] = &[
                 "kernel::",
                 "administration::",
                 "machines::",
+                "upgrades::",
+                "exports::",
             ];
             ignored_tests(&with(others.map(|module| ["--skip", module]).as_flattened(), more))
         },
@@ -200,6 +202,33 @@ const ALL: &[Long] = &[
             let old = releases::build("af4d57e")?;
             run::run(testing::ignored_end_to_end()?.env("DFS_RELEASE", old).arg("import::"))
         },
+    },
+    Long {
+        name: "upgrade",
+        takes: "25 min",
+        what: "builds the release before; a cluster under load goes forward, back and forward; PostgreSQL on a replaced mount",
+        run: |more| {
+            let mut tests = testing::ignored_end_to_end()?;
+            tests.env("DFS_RELEASE", releases::build(releases::OF_PROTOCOL_BEFORE)?);
+            run::run(tests.args(with(&["upgrades::"], more)))
+        },
+    },
+    Long {
+        name: "exports",
+        takes: "3 min",
+        what: "NFS and SMB clients on two servers each, while a storage node is killed; smbprotocol is from PyPI",
+        run: |more| {
+            let servers = [("ganesha.nfsd", "nfs-ganesha"), ("smbd", "samba")];
+            crate::tools::install_packagers(&servers)?;
+            crate::tools::install_with_apt(crate::steps::Lane::Front, &["nfs-ganesha-vfs", "libnfs13"])?;
+            ignored_tests(&with(&["exports::nfs"], more))
+        },
+    },
+    Long {
+        name: "kubernetes",
+        takes: "10 min",
+        what: "the Helm chart on a real API server from conda-forge, and its pods as processes in namespaces",
+        run: |more| ignored_tests(&with(&["exports::kubernetes"], more)),
     },
     Long {
         name: "fuzz",

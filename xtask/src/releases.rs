@@ -8,6 +8,9 @@ use anyhow::{Context, Result, ensure};
 use crate::run::{cargo, command, output, root, run, target};
 use crate::testing;
 
+/// The last commit whose program speaks only the oldest protocol that this one knows.
+pub(crate) const OF_PROTOCOL_BEFORE: &str = "f7b26f68";
+
 /// Builds the `dfs` of a commit, once.
 pub(crate) fn build(commit: &str) -> Result<PathBuf> {
     // Outside the workspace, whose configuration of Cargo would apply too.

@@ -102,7 +102,7 @@ pub(crate) fn install_packagers(programs: &[(&str, &str)]) -> Result<()> {
     install_crate(Lane::Front, "cargo-deb", "3.8.0")
 }
 
-fn install_with_apt(lane: Lane, packages: &[&str]) -> Result<()> {
+pub(crate) fn install_with_apt(lane: Lane, packages: &[&str]) -> Result<()> {
     if packages.is_empty() {
         return Ok(());
     }

@@ -15,6 +15,7 @@ mod key_service;
 mod machines;
 mod protection;
 mod severity;
+mod spare;
 #[cfg(test)]
 mod tests;
 
@@ -25,3 +26,4 @@ pub use finding::{Finding, PROBLEMS_MAX, problems};
 pub use findings::{chain_list, findings, way_back};
 pub use machines::{Machine, machines};
 pub use severity::Health;
+pub use spare::needed_for;

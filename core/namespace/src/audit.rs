@@ -281,6 +281,7 @@ pub(crate) fn describe_command(kind: &CommandKind, outcome: &Outcome) -> Vec<Rec
             )
         }
         CommandKind::Convert => ("convert-meta", None, String::new()),
+        CommandKind::Finalize(protocol) => ("finalize-upgrade", None, format!("protocol {protocol}")),
         CommandKind::MoveKeys { server, place } => {
             let detail = format!("keys-{server} to {}, issue {}", place.address, place.issue);
             ("move-keys", None, detail)

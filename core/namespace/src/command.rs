@@ -238,6 +238,10 @@ pub enum CommandKind {
     Ban(dfs_common::wire::byzantine::Ban),
     /// No later command takes effect until the servers have started in the other mode.
     Convert,
+    /// Raises the cluster's protocol. Commands and rows of that protocol may follow.
+    Finalize(u32),
+    /// The same in a cluster that has just been founded, which needs no audit record.
+    BeginWith(u32),
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.

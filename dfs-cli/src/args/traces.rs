@@ -159,9 +159,40 @@ fn condition(text: &str) -> Result<(Dimension, String), String> {
 
 #[derive(Debug, Args)]
 pub(crate) struct ConsoleArgs {
-    /// It speaks plain HTTP, so reach it through SSH or a proxy with TLS
+    /// Without --tls-cert it speaks plain HTTP, so reach it through SSH or a proxy with TLS
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7480")]
     pub(crate) listen: SocketAddr,
+    /// Speak HTTPS with this certificate chain, in PEM; it is read again when it changes
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    pub(crate) tls_cert: Option<std::path::PathBuf>,
+    /// The certificate's private key, in PEM
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub(crate) tls_key: Option<std::path::PathBuf>,
+    /// Users with this role may log in and do everything, with the console's credentials
+    #[arg(long, value_name = "ROLE", value_delimiter = ',')]
+    pub(crate) operators: Vec<String>,
+    /// Users with this role may log in and see everything
+    #[arg(long, value_name = "ROLE", value_delimiter = ',')]
+    pub(crate) viewers: Vec<String>,
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum PeriodArg {
+    /// In steps of 10 seconds
+    Hour,
+    /// In steps of 5 minutes
+    Day,
+    /// 30 days, in steps of 3 hours
+    Month,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct HistoryArgs {
+    /// How far back
+    #[arg(long, value_enum, ignore_case = true, default_value = "hour")]
+    pub(crate) period: PeriodArg,
+    #[command(flatten)]
+    pub(crate) show: ShowArgs,
 }

@@ -1,27 +1,23 @@
 //! Runs a gateway in this process.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context;
 use dfs_client::fs::FileSystem;
 use dfs_common::wire::namespace::FileKind;
 use dfs_common::{ErrorCode, InodeId};
-use dfs_gateway::{Edge, Gateway, GatewayOptions, Tls};
+use dfs_gateway::{Edge, Gateway, GatewayOptions};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
-use zeroize::Zeroizing;
 
 use crate::args::{GatewayArgs, TraceArgs};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
+use crate::mounting;
+use crate::server::certificate::Pair;
 use crate::server::{lateness, metrics, moves, serve as server, swap};
 use crate::system::{daemon, process, runtime};
-use crate::{files, mounting};
-
-const RELOAD_EVERY: Duration = Duration::from_secs(10);
 
 /// Connections that wait to be accepted.
 const BACKLOG: u32 = 4_096;
@@ -29,11 +25,7 @@ const BACKLOG: u32 = 4_096;
 pub(crate) fn serve(arguments: &GatewayArgs, tracing: &TraceArgs) -> Outcome {
     let loaded = config::find(&arguments.cluster)?;
     mounting::client_options(&loaded, "gateway")?;
-    let pair = arguments
-        .tls_cert
-        .clone()
-        .zip(arguments.tls_key.clone())
-        .map(|(chain, key)| Pair { chain, key });
+    let pair = Pair::of(arguments.tls_cert.as_ref(), arguments.tls_key.as_ref());
     let tls = pair.as_ref().map(Pair::load).transpose()?;
     let cache = mounting::open_cache(&arguments.near)?;
     if arguments.own_session {
@@ -119,39 +111,4 @@ async fn find_root(edge: &Edge, path: &str) -> Outcome<InodeId> {
         return Err(Failure::usage(format!("--root {path} is not a directory")));
     }
     Ok(found.inode)
-}
-
-/// The files of a certificate.
-struct Pair {
-    chain: PathBuf,
-    key: PathBuf,
-}
-
-impl Pair {
-    fn load(&self) -> anyhow::Result<Tls> {
-        let (chain, key) = (
-            files::read_text(&self.chain)?,
-            Zeroizing::new(files::read_text(&self.key)?),
-        );
-        Tls::from_pem(&chain, &key).with_context(|| format!("{} and {}", self.chain.display(), self.key.display()))
-    }
-
-    async fn follow(self, tls: Tls) {
-        let mut chain = files::read_text(&self.chain).ok();
-        loop {
-            tokio::time::sleep(RELOAD_EVERY).await;
-            let now = files::read_text(&self.chain).ok();
-            if now == chain {
-                continue;
-            }
-            match self.load() {
-                Ok(new) => {
-                    tls.replace(&new);
-                    chain = now;
-                    tracing::info!("serving a new certificate");
-                }
-                Err(error) => tracing::warn!("keeping the old certificate: {error:#}"),
-            }
-        }
-    }
 }

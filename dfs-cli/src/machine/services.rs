@@ -108,7 +108,7 @@ pub(super) fn start_again(home: &Home) -> Outcome {
     )))
 }
 
-fn start_one(home: &Home, name: NodeName, node: &NodeSection) -> Outcome<()> {
+pub(super) fn start_one(home: &Home, name: NodeName, node: &NodeSection) -> Outcome<()> {
     home.hand_over(&home.of(name))?;
     if home.account.is_some() && Path::new(ADMINISTRATORS_UNITS).exists() {
         let enabled = enable(name, node);

@@ -4,6 +4,9 @@
 pub(crate) mod guard;
 mod helper;
 mod options;
+pub(crate) mod private;
+pub(crate) mod replacing;
+mod serving;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -11,34 +14,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use dfs_client::ClientOptions;
 use dfs_client::disk_cache::DiskCache;
-use dfs_client::{Client, ClientOptions};
-use dfs_common::{ErrorCode, Role, UserId};
+use dfs_common::{Role, UserId};
 use dfs_crypto::Keyring;
 use dfs_crypto::certificate::Credentials;
-use dfs_fuse::{Checks, IfInUse, MountError, MountOptions, check_mount_point, resolve_mount_point, unmount};
+use dfs_fuse::{Checks, MountError, MountOptions, check_mount_point, resolve_mount_point, unmount};
 pub(crate) use dfs_net::machine::host_name;
-use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::helper::helper_arguments;
 pub(crate) use self::options::Settings;
 use crate::args::{LogArgs, MountArgs, NearArgs, TraceArgs, UmountArgs};
 use crate::config::{self, Loaded};
 use crate::failure::{Code, Failure, Outcome};
-use crate::mounting::guard::Guard;
-use crate::server::{lateness, metrics, moves, serve, swap};
+use crate::mounting::replacing::Start;
+use crate::server::metrics;
 use crate::system::daemon::{self, Log};
-use crate::system::{process, runtime};
+use crate::system::process;
 use crate::{files, output};
 
 const CACHE_BYTES: u64 = 10 << 30;
-
-/// Between two attempts to reach a cluster that does not answer yet.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-
-/// How long a mount's process may take to write its remaining data after the unmount: the client's
-/// own deadline for its last write, and a margin.
-const CLOSE_DEADLINE: Duration = Duration::from_secs(35);
 
 /// How long `dfs umount` waits for the mount's process to send its last changes and to end.
 const UMOUNT_WAIT: Duration = Duration::from_secs(5);
@@ -49,7 +44,12 @@ pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) 
         return remount(settings, arguments);
     }
     let loaded = config::find(&arguments.cluster)?;
-    settings.kernel.mount_point = check_mount_point(&arguments.mount_point)?;
+    let start = Start::find()?;
+    settings.kernel.mount_point = match &start {
+        Start::New => check_mount_point(&arguments.mount_point)?,
+        Start::Rehearsal => std::path::absolute(&arguments.mount_point)?,
+        Start::Resumed(handover, _) => handover.mount_point.clone(),
+    };
     if settings
         .near
         .cache
@@ -82,7 +82,7 @@ pub(crate) fn mount(arguments: &MountArgs, logs: &LogArgs, tracing: &TraceArgs) 
     }
     if arguments.foreground {
         metrics::begin_tracing(tracing, "mount", &label(options));
-        return serve(&loaded, &settings, token.as_deref(), arguments);
+        return serving::serve((&loaded, &settings, token.as_deref()), arguments, start);
     }
     let mut command = foreground_command(&loaded.path, &options.mount_point)?;
     if !arguments.options.is_empty() {
@@ -201,94 +201,6 @@ fn mount_client(loaded: &Loaded, settings: &Settings, token: Option<String>) -> 
     options.write_level = settings.write;
     options.syncs_names = settings.syncs_names;
     Ok(options)
-}
-
-/// At boot, the network and the servers may come after the mount.
-async fn connect(loaded: &Loaded, settings: &Settings, token: Option<&str>) -> Outcome<Client> {
-    let options = || mount_client(loaded, settings, token.map(str::to_owned));
-    if settings.wait().is_zero() {
-        return Ok(Client::connect(options()?).await?);
-    }
-    let until = tokio::time::Instant::now() + settings.wait();
-    loop {
-        let attempt = tokio::time::timeout_at(until, Client::connect(options()?)).await;
-        let seconds = settings.wait().as_secs();
-        let late = |_| Failure {
-            code: Code::Unreachable,
-            ..Failure::new(format!("the cluster has not answered within {seconds} s"))
-        };
-        match attempt.map_err(late)? {
-            Err(error)
-                if matches!(
-                    error.code,
-                    ErrorCode::Unreachable | ErrorCode::Timeout | ErrorCode::NotLeader
-                ) =>
-            {
-                tracing::info!(%error, "waiting for the cluster");
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            connected => return Ok(connected?),
-        }
-    }
-}
-
-/// Mounts and serves in this process, until the mount is unmounted or a signal stops the process.
-fn serve(loaded: &Loaded, settings: &Settings, token: Option<&str>, arguments: &MountArgs) -> Outcome {
-    // Do not restart after a panic: the programs that use the mount would not survive that. See
-    // `dfs_tasks`.
-    dfs_tasks::watch(|_| {});
-    let protection = swap::protect();
-    let cache = open_cache(&settings.near)?;
-    let runtime = runtime::runtime()?;
-    runtime.block_on(async {
-        lateness::watch();
-        let descriptors = runtime::raise_descriptors();
-        let shutdown = serve::on_signal()?;
-        let connected = shutdown.run_until_cancelled(connect(loaded, settings, token)).await;
-        let client = connected.context("stopped before the cluster has answered")??;
-        if let Some(cache) = cache {
-            client.use_cache(cache);
-        }
-        client.set_domains(settings.near.rack.clone(), settings.near.site.clone());
-        let mut options = settings.kernel.clone();
-        if client.mapped_host().is_some() {
-            options.checks = Checks::Both;
-            options.allow_other |= rustix::process::geteuid().is_root();
-        }
-        let mut mounted = dfs_fuse::mount(&client, runtime.handle(), &options)?;
-        // Not earlier: an automounter lets only its own process group at the mount point.
-        if arguments.own_session {
-            process::leave_session();
-        }
-        let guard = Guard::start(&options.mount_point).inspect_err(|_| {
-            let _ = unmount(&options.mount_point, IfInUse::Detach);
-        })?;
-        runtime::log_descriptors(descriptors);
-        protection.log();
-        tracing::info!(mount_point = %options.mount_point.display(), "mounted");
-        metrics::export(Role::Client, settings.metrics, client.readings());
-        moves::begin(loaded, loaded.credentials()?.name(), CancellationToken::new());
-        crate::mount_work::begin(client.clone(), label(&options), &shutdown);
-        daemon::say_ready();
-        tokio::select! {
-            result = mounted.ended() => result?,
-            () = shutdown.cancelled() => {
-                // Programs that still use the mount get errors. Others can no longer enter it.
-                let mount_point = options.mount_point.clone();
-                let unmounted = tokio::task::spawn_blocking(move || unmount(&mount_point, IfInUse::Detach)).await;
-                tracing::info!(?unmounted, "unmounted because of a signal");
-            }
-        }
-        shutdown.cancel();
-        drop(guard);
-        let closed = tokio::time::timeout(CLOSE_DEADLINE, client.close()).await;
-        match closed {
-            Ok(Ok(())) => tracing::info!("unmounted, everything is written"),
-            Ok(Err(error)) => return Err(error.context("unmounted, but not everything could be written").into()),
-            Err(_) => return Err(Failure::new("unmounted, but not everything could be written in time")),
-        }
-        Ok(Code::Ok)
-    })
 }
 
 fn label(options: &MountOptions) -> String {

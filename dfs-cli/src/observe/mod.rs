@@ -2,6 +2,7 @@
 //! (docs/design/processes.md).
 
 pub(crate) mod console;
+mod history;
 mod logs;
 mod rows;
 pub(crate) mod scrape;
@@ -11,6 +12,7 @@ mod traces;
 mod tree;
 mod why;
 
+pub(crate) use history::history;
 pub(crate) use logs::run as logs;
 pub(crate) use sources::{Cursor, Sources};
 pub(crate) use top::run as top;

@@ -238,6 +238,6 @@ fn last_number(answer: &Answer) -> Option<u64> {
         Answer::Spans(spans) => spans.last().map(|it| it.number),
         Answer::Logs(lines) => lines.last().map(|it| it.number),
         Answer::Reports(reports) => reports.last().map(|it| it.number),
-        Answer::Nothing | Answer::Cpu { .. } => None,
+        Answer::Nothing | Answer::Cpu { .. } | Answer::Program(_) | Answer::History(_) => None,
     }
 }

@@ -111,7 +111,10 @@ pub(crate) fn keys(arguments: &ServeArgs, tracing: &TraceArgs) -> Outcome {
         say_ready(arguments);
         runtime::log_descriptors(descriptors);
         protection.log();
-        metrics::export(Role::Keys, arguments.metrics.or(node.metrics), |_| {});
+        let is_ready = server.readiness();
+        metrics::export(Role::Keys, arguments.metrics.or(node.metrics), move |readings| {
+            readings.set(dfs_metrics::Reading::Ready, u8::from(is_ready()).into());
+        });
         let ended = server.run_until(shutdown.clone()).await;
         if let Err(error) = &ended
             && !wait_for_disk(error, &node.data, DISK_RESTS, &shutdown).await

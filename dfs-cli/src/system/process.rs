@@ -131,6 +131,28 @@ pub(crate) fn server_of(mount_point: &Path) -> Option<Process> {
     servers.max_by_key(|process| process.started_ticks)
 }
 
+/// Whether a process runs, from another file than this one does.
+pub(crate) fn runs_another_program(pid: u32) -> bool {
+    is_same_link(pid, "exe") == Some(false)
+}
+
+pub(crate) fn has_open(pid: u32, file: &Path) -> bool {
+    fs::canonicalize(file).is_ok_and(|file| links_of(pid).contains(&file))
+}
+
+/// Whether a process is in this one's mount namespace.
+pub(crate) fn shares_files(pid: u32) -> bool {
+    is_same_link(pid, "ns/mnt") == Some(true)
+}
+
+fn is_same_link(pid: u32, link: &str) -> Option<bool> {
+    let identity = |pid| {
+        let found = rustix::fs::stat(format!("/proc/{pid}/{link}")).ok()?;
+        Some((found.st_dev, found.st_ino))
+    };
+    Some(identity(pid)? == identity(std::process::id())?)
+}
+
 /// The process that has a UDP port: `pid 12 (dfs)`.
 pub(crate) fn owner_of_udp_port(port: u16) -> Option<String> {
     let inode = ["/proc/net/udp", "/proc/net/udp6"]

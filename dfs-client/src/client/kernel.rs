@@ -79,6 +79,13 @@ impl Client {
         self.shared.kernel.show_present(mount, &file).await;
     }
 
+    /// The length of a file that is open here, without asking anybody.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn open_length(&self, inode: InodeId) -> Option<u64> {
+        Some(self.mount().open_file(inode)?.inner.lock().length())
+    }
+
     /// The kernel may have an older length or older pages of this open file than a callback gave
     /// it.
     pub async fn refresh_kernel(&self, inode: InodeId) {

@@ -42,9 +42,9 @@ impl Client {
 /// administrator has stopped its writes.
 fn has_lost(mount: &Mount, id: FileHandleId, handle: &Handle) -> bool {
     let file = &handle.file;
-    let holders = file.lockers.holding_handles();
+    let holders = file.lockers.holders();
     if !handle.mode.write {
-        return holders.contains(&id);
+        return holders.iter().any(|&(_, through)| through == id);
     }
     let seen = handle.synced.lock().late;
     let inner = file.inner.lock();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use dfs_common::{FileLock, InodeId, LockKind, LockOwner, LockRefusal, LockTable, Result, SessionId};
 use parking_lot::Mutex;
@@ -96,6 +96,11 @@ impl FileLocks {
     pub(crate) fn concerns(&self, owner: &LockOwner) -> bool {
         let claims = |known: &Known| known.claims.iter().any(|claim| claim.owner == *owner);
         self.has(owner) || claims(&self.known.lock())
+    }
+
+    /// Whether the group may know other locks, or another decider, than this mount.
+    pub(crate) fn is_uncertain(&self) -> bool {
+        self.is_returning.load(Ordering::Acquire) || !self.known.lock().doubtful.is_empty()
     }
 
     pub(crate) fn tick(&self) {

@@ -85,11 +85,11 @@ impl Lockers {
         }
     }
 
-    /// The handles through which the present locks were taken.
-    pub(crate) fn holding_handles(&self) -> Vec<FileHandleId> {
+    /// The owners of the present locks, and the handles through which they took them.
+    pub(crate) fn holders(&self) -> Vec<(LockOwner, FileHandleId)> {
         let state = self.state.lock();
-        let holding = state.owners.values().filter(|locker| locker.is_holding);
-        holding.map(|locker| locker.locked_through).collect()
+        let holding = state.owners.iter().filter(|(_, locker)| locker.is_holding);
+        holding.map(|(&owner, locker)| (owner, locker.locked_through)).collect()
     }
 
     /// Whether locks of released handles are still there.

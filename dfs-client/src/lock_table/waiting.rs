@@ -15,7 +15,7 @@ pub(crate) const ASK_FIRST: Duration = Duration::from_millis(2);
 const ASK_SELDOM: Duration = Duration::from_millis(50);
 
 /// What to do when a lock is not free.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum LockWait {
     /// Fail with `EAGAIN`.
     Never,

@@ -19,6 +19,10 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
+    pub(crate) const fn continue_after(&mut self, begun: u64) {
+        self.begun = begun;
+    }
+
     /// Numbers a wait.
     pub(crate) const fn number(&mut self) -> WaitId {
         self.begun += 1;

@@ -125,7 +125,7 @@ pub(super) struct Inner {
     idle_recalls: u32,
     /// The hold is about to be given up: from now on every growth of a file must be reported.
     pub(super) yielding: bool,
-    refusals: Refusals,
+    pub(super) refusals: Refusals,
     /// Number of changes whose outcome at the group was not the one that this mount had shown.
     mispredictions: u64,
 }

@@ -157,7 +157,7 @@ impl Session {
         is_current: impl FnOnce(&NamespaceCache) -> bool,
     ) -> u64 {
         let both = || place.map(|(parent, _)| parent).into_iter().chain([inode]);
-        if both().any(|inode| self.ahead.is_returning(inode)) {
+        if self.is_leaving.load(Ordering::Acquire) || both().any(|inode| self.ahead.is_returning(inode)) {
             return 0;
         }
         let mut until_ms = self.leases.until_ms();

@@ -100,6 +100,12 @@ impl Refusals {
         ReportedUpTo(of(self.inodes.get(&inode)).min(of(self.whole_mount.as_ref())))
     }
 
+    /// Whether [`Self::check`] would fail.
+    pub(crate) fn has_news(&self, inode: InodeId, handle: ReportedUpTo) -> bool {
+        let mut concerned = self.inodes.get(&inode).into_iter().chain(&self.whole_mount);
+        concerned.any(|refused| refused.number > handle.0)
+    }
+
     /// Returns the newest refusal that this handle has not reported yet.
     pub(crate) fn check(&mut self, inode: InodeId, handle: &mut ReportedUpTo) -> Result<(), Error> {
         let seen = std::mem::replace(handle, ReportedUpTo(self.count)).0;

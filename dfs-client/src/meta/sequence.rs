@@ -18,11 +18,19 @@ pub(crate) struct SequenceWindow {
 }
 
 impl SequenceWindow {
-    pub(crate) fn new() -> Self {
+    pub(crate) const fn new() -> Self {
+        Self::beginning_at(1)
+    }
+
+    pub(crate) const fn beginning_at(next: u64) -> Self {
         Self {
-            next: 1,
+            next,
             unanswered: BTreeSet::new(),
         }
+    }
+
+    pub(crate) const fn next(&self) -> u64 {
+        self.next
     }
 
     /// The next number; `None` while the window is full.

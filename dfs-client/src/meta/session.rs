@@ -7,13 +7,14 @@
 
 mod access;
 pub(super) mod changes;
+mod handover;
 mod keep_alive;
 mod keys;
 mod life;
 mod reads;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use dfs_common::planted::{self, Bug};
@@ -32,6 +33,7 @@ use super::opens::OpenSet;
 use super::reason::Reason;
 use super::refusals::ReportedUpTo;
 use crate::clock::FileClock;
+use crate::handover::SessionState;
 use crate::keys::Keys;
 use crate::leader::Leader;
 use crate::routing::RoutingCache;
@@ -77,6 +79,8 @@ pub(crate) struct Session {
     heard: watch::Sender<u64>,
     /// See [`Session::was_evicted`].
     evicted: AtomicU64,
+    /// Another program is about to take over the session.
+    pub(super) is_leaving: AtomicBool,
 }
 
 /// A sequence number in use. Dropping it finishes the number, also when the caller was killed.
@@ -112,10 +116,14 @@ impl Session {
         routing: Arc<RoutingCache>,
         own: Introduction,
         keys: Keys,
+        resumed: Option<&SessionState>,
         deadline: Instant,
     ) -> Result<Arc<Self>> {
         let file_clock = FileClock::default();
-        let life = open_session(&leader, &own, &file_clock, deadline).await?;
+        let life = match resumed {
+            Some(state) => Arc::new(Life::resumed(state, leader.lease_now_ms())),
+            None => open_session(&leader, &own, &file_clock, deadline).await?,
+        };
         let events = Sequence::default();
         let batching = if leader.is_byzantine() {
             Batching::BYZANTINE
@@ -141,6 +149,7 @@ impl Session {
             prefetcher: Mutex::default(),
             heard: watch::Sender::new(0),
             evicted: AtomicU64::new(0),
+            is_leaving: AtomicBool::new(false),
         }))
     }
 

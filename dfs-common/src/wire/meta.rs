@@ -226,6 +226,7 @@ pub enum MetaRequest {
     Outvoted(super::byzantine::Outvoted),
     /// Between metadata servers in Byzantine mode: background work that the sender suggests.
     Chore(#[serde(with = "crate::codec::in_bulk")] Vec<u8>),
+    Upgrade(super::upgrade::UpgradeRequest),
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -353,6 +354,7 @@ pub enum MetaResponse {
     Base(crate::clone::BaseId, super::clones::BaseAge),
     Transaction(super::transaction::TransactionAnswer),
     Gateway(super::gateway::GatewayAnswer),
+    Upgrade(super::upgrade::UpgradeStatus),
 }
 
 impl MetaResponse {

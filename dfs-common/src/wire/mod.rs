@@ -2,9 +2,9 @@
 //! and its response have variants of the same name.
 //!
 //! A message is a bincode header (these types) and a payload of raw bytes (ciphertext and seals),
-//! so that bulk data is never copied through the codec. A variant added at the end keeps old peers
-//! working. Changing a variant needs a new version in [`Protocols::OURS`], and the old form must
-//! stay for as long as that range includes its version.
+//! so that bulk data is never copied through the codec. Messages only ever gain variants at the
+//! end, because the release before must understand the others. It answers a request that it does not
+//! know with `BadMessage`. docs/UPGRADING.md has the rules.
 
 mod access;
 mod attributes;
@@ -21,6 +21,7 @@ mod file_attributes;
 pub(crate) mod file_key;
 pub mod gateway;
 pub mod health;
+pub mod history;
 pub mod hold;
 mod keep_alive;
 mod key_parts;
@@ -43,6 +44,7 @@ pub mod storage;
 pub mod transaction;
 pub mod trash;
 pub mod update;
+pub mod upgrade;
 pub mod usage;
 pub mod warrant;
 mod write_commit;
@@ -54,7 +56,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 35;
+pub const PROTOCOL_VERSION: u32 = 36;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";
@@ -68,13 +70,17 @@ pub struct Protocols {
 }
 
 impl Protocols {
-    /// From the first release on, each version also supports the previous one, so that a cluster
-    /// can be upgraded one machine at a time. This one does not: since version 17, requests that
-    /// create inodes or truncate chunks have another form.
+    /// Each release also speaks the protocol of the one before, so that a cluster can be upgraded
+    /// one server at a time.
     pub const OURS: Self = Self {
-        oldest: PROTOCOL_VERSION,
+        oldest: 35,
         newest: PROTOCOL_VERSION,
     };
+
+    #[must_use]
+    pub fn contains(self, version: u32) -> bool {
+        (self.oldest..=self.newest).contains(&version)
+    }
 
     /// The version to use. Both sides compute the same one. `None`: they have no version in common.
     #[must_use]

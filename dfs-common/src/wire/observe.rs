@@ -75,6 +75,11 @@ pub enum Question {
     /// To a mount: the requests of the asking process's descendants belong to this trace.
     Follow(Trace),
     Cpu,
+    Program,
+    /// To a metadata server: the samples that end after this time, in seconds since 1970.
+    History {
+        since_s: u64,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +92,8 @@ pub enum Answer {
     Cpu {
         ns_per_core: u64,
     },
+    Program(super::upgrade::Program),
+    History(super::history::History),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

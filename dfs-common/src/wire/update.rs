@@ -112,6 +112,8 @@ pub enum Update {
     SetRate(super::gateway::Limited, Option<super::gateway::Rate>),
     /// Administrators. Freezes the state, so that the servers can start in the other mode.
     Convert,
+    /// Administrators.
+    Finalize(super::upgrade::Finalize),
 }
 
 /// Asks for an allowance: by how much the files of one owner in a volume may grow before the

@@ -1,14 +1,16 @@
 //! Locks of files and of their ranges.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use dfs_client::LockWait;
-use dfs_common::{FileHandleId, InodeId};
+use dfs_common::{ErrorCode, FileHandleId, InodeId};
 use fuser::{Errno, ReplyEmpty, ReplyLock, Request};
 
 use super::Handlers;
 use crate::locks::{self, Lock, OnConflict};
 use crate::operation::Operation;
+use crate::pause::LockCall;
 use crate::requests::Subject;
 
 impl Handlers {
@@ -65,9 +67,39 @@ impl Handlers {
             OnConflict::Wait => call.wait,
             OnConflict::Fail => LockWait::Never,
         };
-        self.requests.serve_wait(subject, answer, move |stop| async move {
-            let owner = (call.family, lock.owner, process);
-            client.lock(handle, owner, (lock.range, kind), wait, &stop).await
-        });
+        let call = LockCall {
+            unique: request.unique().0,
+            thread: request.pid(),
+            uid: request.uid().unwrap_or(u32::MAX),
+            inode,
+            handle,
+            owner: (call.family, lock.owner, process),
+            lock: (lock.range, kind),
+            wait,
+        };
+        self.serve_lock(call, answer);
+    }
+
+    pub(super) fn serve_lock(&self, call: LockCall, answer: impl FnOnce(Result<(), Errno>) + Send + 'static) {
+        let (client, pause) = (self.client.clone(), Arc::clone(&self.pause));
+        self.requests
+            .serve_wait(Subject::of_lock(&call), answer, move |stop| async move {
+                loop {
+                    let attempt = stop.child_token();
+                    let mut lock = pin!(client.lock(call.handle, call.owner, call.lock, call.wait, &attempt));
+                    let outcome = tokio::select! {
+                        biased;
+                        outcome = &mut lock => return outcome,
+                        () = pause.begun() => {
+                            attempt.cancel();
+                            lock.await
+                        }
+                    };
+                    if stop.is_cancelled() || !outcome.as_ref().is_err_and(|it| it.code == ErrorCode::Interrupted) {
+                        return outcome;
+                    }
+                    pause.suspend(call).await;
+                }
+            });
     }
 }

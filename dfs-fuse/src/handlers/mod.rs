@@ -8,6 +8,7 @@ mod answers;
 mod attributes;
 mod data;
 mod directories;
+mod handover;
 mod links;
 mod locks;
 mod open;
@@ -27,6 +28,7 @@ use crate::capabilities::AccessLists;
 use crate::convert;
 use crate::ids::Ids;
 use crate::kernel::Kernel;
+use crate::pause::Pause;
 use crate::requests::{Requests, Subject};
 
 use access::Requester;
@@ -40,6 +42,7 @@ pub(crate) struct Handlers {
     client: Client,
     requests: Requests,
     answers: Answers,
+    pub(crate) pause: Arc<Pause>,
 }
 
 impl Handlers {
@@ -56,6 +59,7 @@ impl Handlers {
             requests: Requests::new(runtime, Arc::clone(&kernel.recent)),
             answers: Answers::new(client.clone(), kernel),
             client,
+            pause: Arc::default(),
         }
     }
 

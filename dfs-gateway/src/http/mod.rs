@@ -62,9 +62,14 @@ impl Tls {
         Ok(Self(Arc::new(Arc::new(config).into())))
     }
 
+    #[must_use]
+    pub fn config(&self) -> Arc<rustls::ServerConfig> {
+        Arc::clone(&self.0.read())
+    }
+
     /// New connections get that certificate.
     pub fn replace(&self, new: &Self) {
-        let config = Arc::clone(&new.0.read());
+        let config = new.config();
         *self.0.write() = config;
     }
 }
@@ -172,7 +177,7 @@ async fn greet(front: Arc<Front>, stream: TcpStream, closing: CancellationToken)
     };
     spoken??;
     let stream = body::Watched::new(stream);
-    let Some(config) = front.options.tls.as_ref().map(|tls| Arc::clone(&tls.0.read())) else {
+    let Some(config) = front.options.tls.as_ref().map(Tls::config) else {
         return Box::pin(converse(front, stream, closing)).await;
     };
     let stream = timeout(HEAD_TIME, Box::pin(TlsAcceptor::from(config).accept(stream))).await??;

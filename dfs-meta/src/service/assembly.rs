@@ -89,6 +89,8 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         denials: Denials::default(),
         opens: Opens::default(),
         reports: Reports::new().into(),
+        speakers: Mutex::default(),
+        turns: Mutex::default(),
         expiring: Mutex::default(),
         notices: Mutex::default(),
         witness: parts.witness,

@@ -14,7 +14,8 @@ use super::error::StartError;
 const CURRENT: Format<'_> = Format {
     oldest: 14,
     upgrades: &[
-        // 15 to 24 only add commands and rows, which an older program must not meet.
+        // 15 to 25 only add commands and rows, which an older program must not meet.
+        &[],
         &[],
         &[],
         &[],
@@ -27,6 +28,9 @@ const CURRENT: Format<'_> = Format {
         &[],
     ],
 };
+
+/// The format of the release before.
+const UNFINALIZED: Format<'_> = CURRENT.before_finalizing(1);
 
 /// Checks that this program can open the format of a data directory, and changes nothing.
 pub fn check_format(path: &Path) -> Result<(), StartError> {
@@ -42,10 +46,19 @@ impl DataDirectory {
     /// Creates the directory if it does not exist, locks it, and checks or records its owner.
     /// Upgrades it if it has an earlier format.
     pub(super) fn open(path: &Path, cluster: ClusterId, node: NodeName) -> Result<Self, StartError> {
-        let opened = LockedDirectory::open(CURRENT, path, cluster, node);
+        let opened = LockedDirectory::open_unfinalized((UNFINALIZED, CURRENT), path, cluster, node);
         opened
             .map(Self)
             .map_err(|why| refusal(why, path.to_path_buf(), cluster, node))
+    }
+
+    pub(super) fn finalize(&self) -> io::Result<()> {
+        self.0.finalize(CURRENT)
+    }
+
+    /// Samples for charts. Nothing depends on them.
+    pub(super) fn history(&self) -> PathBuf {
+        self.0.path().join("history")
     }
 
     /// The applied state. It can be rebuilt, so any start may delete it.
@@ -133,6 +146,7 @@ mod tests {
             let error = open(cluster, node).unwrap_err();
             assert!(error.contains("belongs to meta-1") && !error.contains('\n'), "{error}");
         }
+        open(cluster, node).unwrap().finalize().unwrap();
         let text = fs::read_to_string(path.join(NODE_FILE)).unwrap();
         fs::write(
             path.join(NODE_FILE),

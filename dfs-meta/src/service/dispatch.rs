@@ -172,6 +172,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         }
         MetaRequest::Chore(bytes) => super::tasks::seconding::answer(shared, &bytes),
         MetaRequest::Outvoted(what) => chains::outvoted(shared, peer, what),
+        MetaRequest::Upgrade(request) => super::cluster::upgrade::answer(shared, peer, request).await,
         MetaRequest::Feeds => events::feeds(shared).await,
         MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
         MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,

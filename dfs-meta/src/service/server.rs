@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::config::{CipherLibrary, ClusterConfig};
+use dfs_common::wire::PROTOCOL_VERSION;
 use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::MetaDamage;
 use dfs_common::{ClusterId, InodeId, MetaId, NodeName, Role};
@@ -31,6 +32,7 @@ use super::shared::{Applied, LongReads};
 
 use super::audit::witness::Witness;
 use super::shared::Shared;
+use super::tasks::history::KeepHistory;
 use super::wire::{Requests, ToStorage};
 use crate::store::{SledStore, WriteBack};
 use dfs_consensus::clocks::Clocks;
@@ -94,7 +96,7 @@ pub struct MetaServer {
     tasks: TaskTracker,
     stop: CancellationToken,
     // Last, so that no other process can lock the directory before everything in it is closed.
-    _data: DataDirectory,
+    data: Arc<DataDirectory>,
 }
 
 impl MetaServer {
@@ -134,7 +136,9 @@ impl MetaServer {
     /// If the server stopped by itself because its disk or its state failed.
     pub async fn run_until(self, shutdown: CancellationToken) -> dfs_common::Result<()> {
         let failed = async {
+            let mut is_finalized = false;
             loop {
+                is_finalized = is_finalized || self.follow_finalizing().await;
                 tokio::time::sleep(WATCH_EVERY).await;
                 if let Some(why) = self.shared.consensus.status().stopped {
                     return why;
@@ -150,6 +154,17 @@ impl MetaServer {
         }
         self.close().await;
         failure.map_or(Ok(()), |why| Err(Stopped { me: self.me, why }.into()))
+    }
+
+    /// Shuts out the release before, if the cluster has this program's protocol.
+    async fn follow_finalizing(&self) -> bool {
+        if !self.shared.state.protocol().is_ok_and(|it| it >= PROTOCOL_VERSION) {
+            return false;
+        }
+        self.endpoint.require_protocol(PROTOCOL_VERSION);
+        let data = Arc::clone(&self.data);
+        // A disk that fails is noticed by the log.
+        matches!(tokio::task::spawn_blocking(move || data.finalize()).await, Ok(Ok(())))
     }
 
     async fn close(&self) {
@@ -193,7 +208,6 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
     endpoint.hear_names(&options.config.names);
     let room = Arc::new(Room::open(&options.data));
     let clocks: Arc<Mutex<Clocks>> = Arc::default();
-    let clock = Arc::new(Clock::new(Arc::clone(&clocks)));
     let base = Base {
         cluster,
         me,
@@ -201,7 +215,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         members,
         key,
         cipher_library: options.config.cipher_library,
-        clock,
+        clock: Arc::new(Clock::new(Arc::clone(&clocks))),
         clocks,
         room: Arc::clone(&room),
         endpoint,
@@ -234,17 +248,18 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         &tasks,
         &stop,
     );
-    let (serving, service, until) = (
-        base.endpoint.clone(),
-        Arc::new(Requests {
-            pacing: options.config.pacing(),
-            gate: super::access::certificates::Gate::new(base.endpoint.clone()),
-            shared: Arc::clone(&shared),
-        }),
-        stop.clone(),
-    );
+    let service = Arc::new(Requests {
+        pacing: options.config.pacing(),
+        gate: super::access::certificates::Gate::new(base.endpoint.clone()),
+        shared: Arc::clone(&shared),
+    });
+    let (serving, until) = (base.endpoint.clone(), stop.clone());
     tasks.spawn(async move { serving.serve(service, until).await });
     tasks.spawn(stop.clone().run_until_cancelled_owned(watch_room(Arc::clone(&room))));
+    let founding = super::cluster::upgrade::finalize_if_new(Arc::clone(&shared));
+    tasks.spawn(stop.clone().run_until_cancelled_owned(founding));
+    let (endpoint, file) = (base.endpoint.clone(), data.history());
+    super::tasks::spawn(&tasks, KeepHistory { endpoint, file }, &shared, &stop);
     info!(%me, address = %base.endpoint.local_address(), "the metadata server is up");
     Ok(MetaServer {
         me,
@@ -254,7 +269,7 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         room,
         tasks,
         stop,
-        _data: data,
+        data: Arc::new(data),
     })
 }
 

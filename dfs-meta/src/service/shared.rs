@@ -66,6 +66,11 @@ pub trait StorageCaller: Send + Sync + 'static {
         None
     }
 
+    /// The protocol of this server's connection to that one, if it has one.
+    fn protocol_of(&self, _server: NodeName, _address: SocketAddr) -> Option<u32> {
+        None
+    }
+
     /// Returns when that process is certainly dead. Usually it never returns.
     async fn death(&self, node: StorageId, address: SocketAddr, incarnation: Incarnation);
 }
@@ -90,6 +95,9 @@ pub(super) struct Shared {
     pub(super) denials: Denials,
     pub(super) opens: Opens,
     pub(super) reports: Mutex<Reports>,
+    pub(super) speakers: Mutex<super::cluster::speakers::Speakers>,
+    /// The server of each role that was last allowed to restart, and when.
+    pub(super) turns: Mutex<BTreeMap<dfs_common::Role, (NodeName, tokio::time::Instant)>>,
     pub(super) expiring: Mutex<Expiring>,
     /// As of that access epoch. Every keep-alive needs them.
     pub(super) notices: Mutex<Option<(AccessEpoch, Notices)>>,
@@ -121,6 +129,11 @@ impl std::fmt::Debug for Shared {
 impl Shared {
     pub(super) fn leads(&self) -> bool {
         self.consensus.leadership().borrow().is_self
+    }
+
+    /// The group's time, in seconds since 1970.
+    pub(super) fn now_s(&self) -> u64 {
+        u64::try_from(self.clock.command_time().nanos / 1_000_000_000).unwrap_or(0)
     }
 
     /// Refuses a request that takes room while the disk is nearly full. It must happen before the

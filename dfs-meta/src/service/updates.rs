@@ -10,7 +10,7 @@ use dfs_namespace::command::{CommandKind, HealthCommand, KeyCommand};
 use tracing::info;
 
 use super::access::{certificates, tokens, users};
-use super::cluster::{chains, servers};
+use super::cluster::{chains, servers, upgrade};
 use super::files::{clones, conflicts, sessions, snapshots, trash, volumes};
 use super::requester::Requester;
 use super::shared::Shared;
@@ -66,6 +66,7 @@ pub(super) async fn answer(
         Update::SetAudit(settings) => CommandKind::SetAudit(settings),
         // It comes every second from each feed, so it is not logged.
         Update::ChangeFeed(change) => return shared.administer(by.once(CommandKind::ChangeFeed(change)), time).await,
+        Update::Finalize(wish) => return upgrade::finalize(shared, by, wish, time).await,
         Update::Convert => CommandKind::Convert,
         Update::SetAuditDays(days) => CommandKind::SetAuditDays(days),
         Update::CreateSnapshots(new, unpaused) => return snapshots::create(shared, by, new, unpaused).await,

@@ -28,6 +28,7 @@ use super::request_error::RequestError;
 
 use super::audit::asker;
 use super::cluster::metrics;
+use super::cluster::speakers::Caller;
 use super::dispatch;
 use super::shared::{Shared, StorageCaller};
 
@@ -131,6 +132,11 @@ impl Service for Requests {
             if matches!(request.request, MetaRequest::Heartbeat(_) | MetaRequest::KeepAlive(_)) && shared.leads() {
                 shared.expiring.lock().note(&request.peer, shared.clock.command_time());
             }
+            let caller = match &request.request {
+                MetaRequest::Heartbeat(_) | MetaRequest::Keys(_) => Some(Caller::Server(peer)),
+                MetaRequest::KeepAlive(message) => Some(Caller::Session(message.session)),
+                _ => None,
+            };
             let class = metrics::class(&request.request);
             let about = About {
                 peer: Some(peer),
@@ -143,6 +149,10 @@ impl Service for Requests {
                 .around(asker::among_copies(copies, asker::answering(peer, answer)))
                 .await;
             let error = metrics::error(&answer);
+            if let Some(caller) = caller.filter(|_| error.is_none() && shared.leads()) {
+                let now = tokio::time::Instant::now();
+                shared.speakers.lock().hear(now, caller, request.protocol);
+            }
             if let Some(timed) = timed {
                 timed.end(error.map(|error| error.code));
             }
@@ -222,6 +232,10 @@ impl StorageCaller for ToStorage {
 
     fn refusal_of(&self, server: NodeName, address: SocketAddr) -> Option<String> {
         self.endpoint.refusal_of(server, address)
+    }
+
+    fn protocol_of(&self, server: NodeName, address: SocketAddr) -> Option<u32> {
+        self.endpoint.peer(server, address).protocol()
     }
 
     async fn death(&self, node: StorageId, address: SocketAddr, incarnation: Incarnation) {

@@ -39,9 +39,11 @@ pub(super) fn read(node: &Node, readings: &mut Readings) {
         .values()
         .filter_map(|chain| chain.state_of(node.id))
         .collect();
-    let serving = states.iter().filter(|&&state| state == MemberState::Serving);
+    let serving = states.iter().filter(|&&state| state == MemberState::Serving).count();
+    let is_ready = node.driver.has_lease(now_ms) && serving == states.len();
+    readings.set(Reading::Ready, f64::from(u8::from(is_ready)));
     readings.set(Reading::MemberChains, states.len() as f64);
-    readings.set(Reading::ServingChains, serving.count() as f64);
+    readings.set(Reading::ServingChains, serving as f64);
     let chains = node.driver.chains();
     let resyncs = chains.iter().filter_map(|chain| chain.progress());
     let left_bytes = resyncs.map(|resync| resync.bytes_total.saturating_sub(resync.bytes_done));

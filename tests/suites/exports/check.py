@@ -249,7 +249,7 @@ def main():
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     SHARED.chmod(0o777)
     known = {check.__name__: check for check in (writes, renames, locks, listings)}
-    checks = [known[name] for name in os.environ.get("CHECKS", "writes renames locks").split()]
+    checks = [known[name] for name in os.environ.get("CHECKS", "writes renames locks listings").split()]
     processes = multiprocessing.get_context("fork")
     killed, ended, rounds = processes.Event(), processes.Event(), {}
     with contextlib.ExitStack() as stack:

@@ -3,8 +3,7 @@
 # checks them with real clients while a storage node is killed.
 #
 # Needs root, dfs on PATH, and a development cluster: its file in $DFS_CLUSTER, a mount in $M and its
-# data in $D. Logs go to $L. $CHECKS selects among writes, renames, locks and listings (default: the
-# first three).
+# data in $D. Logs go to $L. $CHECKS selects among writes, renames, locks and listings (default: all).
 # Debian packages: nfs-ganesha nfs-ganesha-vfs samba libnfs13 iproute2. From PyPI: smbprotocol, for
 # the interpreter in $PYTHON (default: python3).
 set -euo pipefail

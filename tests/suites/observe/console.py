@@ -25,8 +25,8 @@ def fetch(who, page, **form):
     return answer.status, answer.read().decode()
 
 
-PAGES = re.findall(r'<a href="/(\w+)"', fetch(viewer, "overview")[1])
-assert len(PAGES) == 10 and fetch(nobody, "overview")[0] == fetch(nobody, "?token=guess")[0] == 401
+PAGES = re.findall(r'<a href="/(\w+)"', fetch(viewer, "overview")[1].split("</nav>")[0])
+assert len(PAGES) == 19 and fetch(nobody, "overview")[0] == fetch(nobody, "?token=guess")[0] == 401
 for page in PAGES:
     status, html = fetch(viewer, page)
     assert status == 200 and '<p class="bad">' not in html and "<script>" not in html, html
@@ -47,6 +47,27 @@ by_console, _, by_hand = ({key: it.get(key) for key in ("by", "action", "detail"
 print("console:", by_console, "\ncommand:", by_hand)
 assert by_console == by_hand
 
+
+def fill_and_break():
+    """Gives each page something to show. Then storage-4 is down, and storage-3 is being repaired."""
+    for name in ("ana", "ben"):
+        dfs(f"user add {name} --to {LOCAL}/{name} --role engineer")
+    dfs(f"volume create {MOUNT}/research --bytes 20G --owner ana")
+    dfs(f"volume create {MOUNT}/builds --bytes 100M")
+    write(f"{MOUNT}/builds/image", 93 << 20)
+    dfs(f"quota set {MOUNT}/research --user ben --bytes 5G")
+    dfs(f"acl set {MOUNT}/research role:engineer=read")
+    dfs(f"snapshot create {MOUNT}/research --name before-import")
+    dfs("resync pause")
+    dev("kill storage-3")
+    for number in range(60):
+        write(f"{MOUNT}/research/part-{number}", (1 + number % 7) << 20)
+        time.sleep(0.5)
+    dev("start storage-3")
+    until("the repair", lambda: ask("status")["resyncs"])
+    dev("kill storage-4")
+
+
 if "browser" in sys.argv:
     subprocess.run("pip install -q --target py selenium && npm pack -s axe-core && tar xf axe-*", shell=True, check=True)
     sys.path.append("py")
@@ -58,6 +79,7 @@ if "browser" in sys.argv:
     browser = webdriver.Chrome(options, webdriver.ChromeService("/usr/bin/chromedriver"))
     atexit.register(browser.quit)
     browser.get(addresses[0])
+    fill_and_break()
     with open("package/axe.min.js") as file:
         axe = file.read()
     for width, scheme in [(1920, "light"), (360, "dark"), (1920, "dark"), (360, "light")]:
@@ -76,12 +98,12 @@ if "browser" in sys.argv:
     browser.get(f"{BASE}/nodes")
     wanted = command + " --end"
     for _ in range(60):
-        if browser.switch_to.active_element.get_attribute("value") == wanted:
+        if browser.switch_to.active_element.text == "End maintenance":
             break
         webdriver.ActionChains(browser).send_keys(webdriver.Keys.TAB).perform()
     webdriver.ActionChains(browser).send_keys(webdriver.Keys.ENTER).perform()
-    browser.switch_to.alert.accept()
     until("the button", lambda: f"Done: dfs {wanted}" in browser.page_source)
-    dev("kill storage-3")
-    until("the live page", lambda: ">down<" in browser.page_source)
+    assert ">down<" in browser.page_source
+    dev("start storage-4")
+    until("the live page", lambda: ">down<" not in browser.page_source)
     print("a button works by keyboard, and the page follows the cluster")

@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 71] = [
+const HEALTHY: [(&str, &str); 73] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),
@@ -40,6 +40,7 @@ const HEALTHY: [(&str, &str); 71] = [
     ("group show", "research"),
     ("health explain", "NODE_DOWN"),
     ("health list", ""),
+    ("history", ""),
     ("host list", ""),
     ("host show", "farm"),
     ("import", "kept mnt/imported"),
@@ -80,6 +81,7 @@ const HEALTHY: [(&str, &str); 71] = [
     ("top", "--once"),
     ("trash list", "mnt"),
     ("txn list", ""),
+    ("upgrade status", ""),
     ("user list", ""),
     ("user show", "alice"),
     ("verify", "mnt/files/text"),

@@ -18,8 +18,8 @@ fn json(finished: Finished) -> Value {
     serde_json::from_str(&finished.stdout).unwrap()
 }
 
-/// Runs a script of tests/suites/observe with its arguments.
-fn script(cluster: &DevCluster, line: &str) {
+/// Runs a script of tests/suites/observe with its arguments, or one such as `../upgrade/mount`.
+pub(crate) fn script(cluster: &DevCluster, line: &str) {
     let (name, arguments) = line.split_once(' ').unwrap_or((line, ""));
     let mut python = Command::new("timeout");
     python.args([
@@ -36,6 +36,7 @@ fn script(cluster: &DevCluster, line: &str) {
         "-B",
     ]);
     python.arg(format!("{}/suites/observe/{name}.py", env!("CARGO_MANIFEST_DIR")));
+    python.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/suites/observe"));
     python.args([dfs_binary(), &cluster.data, &cluster.mount]);
     let done = python.args(arguments.split_whitespace()).output().unwrap();
     print!("{}", String::from_utf8_lossy(&done.stdout));
@@ -63,12 +64,19 @@ fn the_console_does_what_commands_do_and_a_viewer_changes_nothing() {
 }
 
 #[test]
+fn users_of_the_console_see_and_do_what_their_roles_allow() {
+    script(&DevCluster::up(), "logins");
+}
+
+#[test]
 #[ignore = "long: cargo xtask long observe"]
 fn real_tools_get_what_they_expect() {
     let pictures = concat!(env!("CARGO_TARGET_TMPDIR"), "/screenshots");
     fs::create_dir_all(pictures).unwrap();
-    let browser = format!("console browser {pictures}");
-    for line in ["why all", "top tmux", &browser, "collector", "load", "alerts"] {
+    let cluster = DevCluster::up_with(&["--storage", "5", "--gateway"]);
+    script(&cluster, &format!("console browser {pictures}"));
+    drop(cluster);
+    for line in ["why all", "top tmux", "collector", "load", "alerts"] {
         script(&DevCluster::up_on_disk(), line);
     }
 }

@@ -222,6 +222,7 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::Cluster(events) | CommandKind::ClusterAt(_, events) => Ok(self.change_cluster(events)),
             CommandKind::Ban(ban) => self.ban(ban),
             CommandKind::Convert => self.convert(),
+            CommandKind::Finalize(protocol) | CommandKind::BeginWith(protocol) => self.finalize(*protocol),
             CommandKind::Health(health) => self.note_health(health, time),
             CommandKind::Keys(command) => self.change_keys(command),
             CommandKind::Revoke(name) => self.revoke(*name),

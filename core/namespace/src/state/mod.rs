@@ -41,6 +41,7 @@ mod snapshots;
 mod tokens;
 mod trail;
 mod trash;
+mod upgrade;
 mod usage;
 mod users;
 mod volumes;

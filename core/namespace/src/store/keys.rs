@@ -109,6 +109,8 @@ pub const RATES: [u8; 2] = [b'm', 0x17];
 pub const BANS: [u8; 2] = [b'm', 0x18];
 /// How often the group has changed its mode.
 pub const CONVERSIONS: [u8; 2] = [b'm', 0x19];
+/// The cluster's protocol.
+pub const PROTOCOL: [u8; 2] = [b'm', 0x1a];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];

@@ -6,7 +6,9 @@ use dfs_common::wire::gateway::GatewayRequest;
 use dfs_common::wire::health::HealthRequest;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{MetaRequest, Update};
+use dfs_common::wire::observe::Question;
 use dfs_common::wire::transaction::TransactionRequest;
+use dfs_common::wire::upgrade::UpgradeRequest;
 use dfs_common::{Error, NodeName, Role, UserId};
 
 use crate::service::request_error::RequestError;
@@ -66,6 +68,7 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::Usage { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
+            | MetaRequest::Upgrade(UpgradeRequest::Announce { .. })
             | MetaRequest::MovedServers
             | MetaRequest::KeyServers
             | MetaRequest::Tokens
@@ -104,6 +107,7 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Usage { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
+            | MetaRequest::Upgrade(UpgradeRequest::Announce { .. } | UpgradeRequest::Status)
             | MetaRequest::Volumes
             | MetaRequest::Snapshots(_)
             | MetaRequest::Quotas { .. }
@@ -171,6 +175,16 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             purpose(request),
             UserId::of(peer).is_some() || peer.role == Role::Admin,
             "users of the cluster and admins",
+        ),
+        MetaRequest::Upgrade(UpgradeRequest::Turn) => (
+            "take a turn to restart",
+            matches!(peer.role, Role::Meta | Role::Keys | Role::Storage),
+            "servers",
+        ),
+        MetaRequest::Observe(Question::History { .. }) => (
+            "read the history",
+            matches!(peer.role, Role::Meta | Role::Admin),
+            "metadata servers and admins",
         ),
         MetaRequest::Damage => (
             "ask for damage",

@@ -65,6 +65,7 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         | MetaRequest::Trash { session, .. }
         | MetaRequest::Opens { session, .. }
         | MetaRequest::Report { session, .. }
+        | MetaRequest::Upgrade(dfs_common::wire::upgrade::UpgradeRequest::Announce { session, .. })
         | MetaRequest::Capability { session, .. } => Some(*session),
         MetaRequest::KeepAlive(message) => Some(message.session),
         MetaRequest::Changes(changes) => changes.first().map(|change| change.request.session),

@@ -13,6 +13,9 @@ use dfs_metrics::{MetadataRequest, Reading, Readings};
 use super::status::ALIVE_WITHIN_MS;
 use crate::service::shared::Shared;
 
+/// A server with more entries to apply is still catching up.
+const READY_UNAPPLIED_MAX: u64 = 1_000;
+
 /// The class in which a request is measured. `None`: it waits for news, so its duration says
 /// nothing, or it is about the work of others.
 pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
@@ -21,6 +24,8 @@ pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
         | MetaRequest::Recalls(_)
         | MetaRequest::Transaction(_)
         | MetaRequest::Report { .. }
+        | MetaRequest::Upgrade(_)
+        | MetaRequest::Observe(dfs_common::wire::observe::Question::History { .. })
         | MetaRequest::FileEvents { .. } => return None,
         MetaRequest::Read { .. }
         | MetaRequest::Leased(LeasedRequest::Read { .. })
@@ -97,6 +102,11 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
         super::chains::outvoted_lately(shared).len() as f64,
     );
     readings.set(Reading::KnowsLeader, f64::from(u8::from(leadership.leader.is_some())));
+    let is_ready = leadership.leader.is_some() && !engine.joining && unapplied <= READY_UNAPPLIED_MAX;
+    readings.set(Reading::Ready, f64::from(u8::from(is_ready)));
+    if let Ok(protocol) = shared.state.protocol() {
+        readings.set(Reading::ClusterProtocol, protocol.into());
+    }
     readings.set(Reading::Term, leadership.term as f64);
     readings.set(Reading::UnappliedEntries, unapplied as f64);
     if let Some(report) = engine.self_reports.get(&shared.me) {

@@ -7,5 +7,7 @@ pub(crate) mod metrics;
 pub(crate) mod reports;
 pub(crate) mod routes;
 pub(crate) mod servers;
+pub(crate) mod speakers;
 pub(crate) mod status;
 pub(crate) mod surveying;
+pub(crate) mod upgrade;

@@ -4,14 +4,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dfs_common::wire::history::{History, Period, Sample};
 use dfs_common::wire::observe::{Answer, MountReport, Question, REPORT_MAX_BYTES, Relayed};
-use dfs_common::{ErrorCode, NodeName, Reason, Result, SessionId, codec};
+use dfs_common::{ErrorCode, MetaId, NodeName, Reason, Result, SessionId, codec};
 use dfs_tasks::Shelf;
 use tokio::time::Instant;
 
 /// What one certificate may report in a second, so that it cannot displace the reports of others
 /// before anybody has read them.
 const BYTES_PER_SECOND: usize = 2 * REPORT_MAX_BYTES;
+
+/// With more sessions, the history counts some intervals of the oldest ones twice.
+const COUNTED_MAX: usize = 1 << 16;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0} reports more than a metadata server keeps")]
@@ -29,6 +33,9 @@ pub(crate) struct Reports {
     notes: Shelf<Relayed>,
     /// What each certificate has reported in the second that began then.
     second: (Instant, BTreeMap<NodeName, usize>),
+    pub(crate) history: History,
+    /// The process of each session, and its last interval that the history has.
+    counted: BTreeMap<SessionId, (u64, u64)>,
 }
 
 impl Reports {
@@ -37,6 +44,28 @@ impl Reports {
             intervals: Shelf::new(2 << 20),
             notes: Shelf::new(2 << 20),
             second: (Instant::now(), BTreeMap::new()),
+            history: History::default(),
+            counted: BTreeMap::new(),
+        }
+    }
+
+    /// Adds the intervals of a report to the history, unless they are repeated.
+    pub(crate) fn count(&mut self, (me, now_s): (MetaId, u64), session: SessionId, report: &MountReport) {
+        if self.counted.len() >= COUNTED_MAX {
+            self.counted.pop_first();
+        }
+        let (process, last) = self.counted.entry(session).or_default();
+        if std::mem::replace(process, report.process) != report.process {
+            *last = 0;
+        }
+        let before = *last;
+        for interval in report.intervals.iter().filter(|it| it.sequence > before) {
+            *last = interval.sequence.max(*last);
+            let ended_s = u64::try_from(interval.ended.nanos / 1_000_000_000).unwrap_or(0);
+            // The mount's clock may be wrong.
+            let is_plausible = (now_s.saturating_sub(Period::Hour.length_s())..=now_s).contains(&ended_s);
+            let at_s = if is_plausible { ended_s } else { now_s };
+            self.history.add(me, at_s, &Sample::of_work(interval));
         }
     }
 
@@ -81,6 +110,7 @@ impl Reports {
         match question {
             Question::Intervals { after } => Answer::Reports(self.intervals.page(after, |_| true)),
             Question::Notes { after } => Answer::Reports(self.notes.page(after, |_| true)),
+            Question::History { since_s } => Answer::History(self.history.since(since_s)),
             own => dfs_tasks::observe(own),
         }
     }
@@ -92,6 +122,28 @@ mod tests {
     use dfs_common::wire::observe::Interval;
 
     use super::*;
+
+    #[test]
+    fn a_repeated_interval_counts_once() {
+        let mut reports = Reports::new();
+        let interval = |sequence| Interval {
+            sequence,
+            outcomes: vec![dfs_common::wire::observe::Outcomes {
+                buckets: vec![(99, 1)],
+                ..Default::default()
+            }],
+            ..Interval::default()
+        };
+        for (process, sequences) in [(7, [1, 2]), (7, [2, 3]), (8, [1, 2])] {
+            let report = MountReport {
+                process,
+                intervals: sequences.map(interval).into(),
+                ..MountReport::default()
+            };
+            reports.count((MetaId(1), 9_000), SessionId(1), &report);
+        }
+        assert_eq!(reports.history.of(Period::Hour)[&9_000].requests, [(100, 5)].into());
+    }
 
     #[test]
     fn a_flood_displaces_nobody_within_a_second() {

@@ -130,7 +130,9 @@ pub(crate) fn report(
     if shared.state.owner_of(session)? != Some(peer) {
         return Err(RequestError::Ended(session).into());
     }
-    shared.reports.lock().note(Instant::now(), (peer, session), report)?;
+    let mut reports = shared.reports.lock();
+    reports.count((shared.me, shared.now_s()), session, &report);
+    reports.note(Instant::now(), (peer, session), report)?;
     Ok(MetaResponse::Administered)
 }
 

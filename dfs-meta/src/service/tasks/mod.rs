@@ -6,6 +6,7 @@ pub(super) mod bans;
 pub(super) mod deaths;
 pub(super) mod expire;
 pub(super) mod health;
+pub(super) mod history;
 pub(super) mod nodes;
 pub(super) mod purge;
 pub(super) mod seconding;

@@ -45,8 +45,9 @@ const fn kind(update: &Update) -> usize {
         Update::IssueGatewayToken(_) => 22,
         Update::OpenGatewaySession { .. } => 23,
         Update::SetRate(..) => 24,
+        Update::Finalize(_) => 25,
         // It freezes the state for good, so it has a test of its own.
-        Update::Convert => 25,
+        Update::Convert => 26,
     }
 }
 
@@ -120,6 +121,10 @@ impl Sent<'_> {
                     hosts: true,
                 }),
                 Update::SetAuditDays(round),
+                Update::Finalize(dfs_common::wire::upgrade::Finalize {
+                    protocol: dfs_common::wire::PROTOCOL_VERSION,
+                    silent: dfs_common::wire::upgrade::Silent::Ignored,
+                }),
                 Update::ChangeFeed(dfs_common::wire::feed::FeedChange::RecordWrites(round == 2)),
             ] {
                 self.done(update).await;
@@ -336,7 +341,7 @@ async fn copies_of_every_update_change_nothing_more() {
         // As if the host had joined again.
         sent.send(CLIENT, open()).await;
         sent.gateways().await;
-        assert_eq!(sent.kinds, (0..25).collect());
+        assert_eq!(sent.kinds, (0..26).collect());
 
         Box::pin(sent.repeat_all()).await;
     };

@@ -59,7 +59,7 @@ pub(crate) fn script(cluster: &DevCluster, text: &str) {
 
 /// The same without a time limit. It prints as it goes.
 #[track_caller]
-fn long_script(cluster: &DevCluster, text: &str) {
+pub(crate) fn long_script(cluster: &DevCluster, text: &str) {
     assert!(bash(cluster, text).status().unwrap().success());
 }
 

@@ -1,0 +1,32 @@
+//! The cluster's protocol, which only rises (docs/UPGRADING.md).
+
+use dfs_common::SessionId;
+use dfs_common::wire::Protocols;
+
+use super::applier::Applier;
+use super::machine::State;
+use crate::command::Outcome;
+use crate::store::{self, Store, StoreError, keys};
+
+impl<S: Store> Applier<'_, S> {
+    pub(super) fn finalize(&mut self, protocol: u32) -> Result<Outcome, StoreError> {
+        if store::get::<u32, _>(&self.rows, &keys::PROTOCOL)? < Some(protocol) {
+            self.rows.put(keys::PROTOCOL.to_vec(), store::encode(&protocol)?);
+        }
+        Ok(Outcome::Administered(Ok(())))
+    }
+}
+
+impl<S: Store> State<S> {
+    /// If the stored one is older than this program knows, all servers were upgraded together.
+    pub fn protocol(&self) -> Result<u32, StoreError> {
+        let _cache = self.cache.read();
+        let stored: Option<u32> = store::get(&self.store, &keys::PROTOCOL)?;
+        Ok(stored.unwrap_or(0).max(Protocols::OURS.oldest))
+    }
+
+    /// Whether no session was ever opened.
+    pub fn is_unused(&self) -> bool {
+        self.cache.read().counters.next_session == SessionId::SYSTEM.next()
+    }
+}

@@ -1,0 +1,190 @@
+//! `dfs upgrade status`.
+
+use std::net::SocketAddr;
+
+use dfs_client::AdminClient;
+use dfs_common::wire::Protocols;
+use dfs_common::wire::meta::ClusterStatus;
+use dfs_common::wire::observe::{Answer, Question};
+use dfs_common::wire::upgrade::{Program, Speaker, UpgradeStatus};
+use dfs_common::{ErrorCode, NodeName, Role};
+use serde::Serialize;
+use tokio::task::JoinSet;
+
+use crate::args::ShowArgs;
+use crate::cluster::status;
+use crate::failure::{Failure, Outcome};
+use crate::output::{self, Table};
+
+#[derive(Debug, Serialize)]
+struct View {
+    /// The cluster's.
+    protocol: u32,
+    /// No process speaks a later protocol than the cluster.
+    finalized: bool,
+    can_finalize: bool,
+    /// A server with another build than this command's, which the cluster can spare.
+    next: Option<String>,
+    advice: String,
+    servers: Vec<Row>,
+    sessions: Vec<Row>,
+}
+
+#[derive(Debug, Serialize)]
+struct Row {
+    name: String,
+    machine: Option<String>,
+    version: Option<String>,
+    build: Option<String>,
+    /// `None`: it does not answer.
+    protocol: Option<u32>,
+    /// Why the cluster cannot spare this server now.
+    needed_for: Option<String>,
+}
+
+impl Row {
+    fn new(name: String, speaker: Option<Speaker>) -> Self {
+        let protocol = speaker
+            .as_ref()
+            .map(|it| it.program.as_ref().map_or(it.protocol, |it| it.protocol));
+        let program = speaker.and_then(|it| it.program).filter(Program::is_plausible);
+        Self {
+            name,
+            machine: None,
+            version: program.as_ref().map(|it| it.version.clone()),
+            build: program.map(|it| it.build),
+            protocol,
+            needed_for: None,
+        }
+    }
+}
+
+pub(super) async fn show(show: &ShowArgs) -> Outcome {
+    let client = status::connect(&show.cluster).await?;
+    let view = gather(&client).await;
+    client.close().await;
+    let view = view?;
+    output::print(show.output, &view, || print(&view))
+}
+
+async fn gather(client: &AdminClient) -> Outcome<View> {
+    let servers = servers(client).await?;
+    let upgrade = match client.upgrade_status().await {
+        Err(error) if error.code == ErrorCode::BadMessage => None,
+        answer => Some(answer?),
+    };
+    let sessions = client.sessions().await?.into_iter().map(|it| {
+        let known = |all: &UpgradeStatus| all.sessions.get(&it.session).cloned();
+        Row::new(
+            it.label.clone(),
+            upgrade.as_ref().map_or_else(|| Some(earlier()), known),
+        )
+    });
+    let protocol = upgrade.as_ref().map_or(Protocols::OURS.oldest, |it| it.protocol);
+    Ok(judge(protocol, servers, sessions.collect()))
+}
+
+/// A process that does not understand the question.
+const fn earlier() -> Speaker {
+    Speaker {
+        protocol: Protocols::OURS.oldest,
+        program: None,
+    }
+}
+
+/// In the order of their restarts: the leader last, so that there is only one election.
+async fn servers(client: &AdminClient) -> Outcome<Vec<Row>> {
+    let mut asking = JoinSet::new();
+    for server in client.servers().await {
+        asking.spawn(ask(client.clone(), server));
+    }
+    let answers: Outcome<Vec<_>> = asking.join_all().await.into_iter().collect();
+    let (mut answers, status): (_, ClusterStatus) = (answers?, client.status().await?);
+    let leader = status.leader.map(NodeName::from);
+    answers.sort_by_key(|(name, _)| {
+        (
+            Some(*name) == leader,
+            name.role == Role::Meta,
+            name.role == Role::Keys,
+            *name,
+        )
+    });
+    let rows = answers.into_iter().map(|(name, speaker)| Row {
+        machine: status.routing.locations.get(&name).map(|at| at.machine.clone()),
+        needed_for: dfs_health::needed_for(&status, name),
+        ..Row::new(name.to_string(), speaker)
+    });
+    Ok(rows.collect())
+}
+
+async fn ask(client: AdminClient, server: (NodeName, SocketAddr)) -> Outcome<(NodeName, Option<Speaker>)> {
+    let speaker = match client.observe(server, Question::Program).await {
+        Ok(Answer::Program(program)) => Some(Speaker {
+            protocol: program.protocol,
+            program: Some(program),
+        }),
+        Err(error) if error.code == ErrorCode::BadMessage => Some(earlier()),
+        Err(error) if error.code == ErrorCode::Unauthorized && error.detail.contains("administrators") => {
+            return Err(Failure::plain(error));
+        }
+        _ => None,
+    };
+    Ok((server.0, speaker))
+}
+
+fn judge(protocol: u32, servers: Vec<Row>, sessions: Vec<Row>) -> View {
+    let (own, all) = (dfs_tasks::program(), || servers.iter().chain(&sessions));
+    let newest = all().filter_map(|it| it.protocol).max().unwrap_or(protocol);
+    let is_other = |row: &&Row| row.protocol.is_some() && row.build.as_ref() != Some(&own.build);
+    let next = servers.iter().filter(is_other).find(|it| it.needed_for.is_none());
+    let blocked = servers
+        .iter()
+        .filter(is_other)
+        .find_map(|it| Some((&it.name, it.needed_for.as_ref()?)));
+    let behind = all().find(|it| it.protocol != Some(newest));
+    let finalized = newest <= protocol;
+    let advice = match (next, blocked, behind) {
+        (Some(next), ..) => format!("{} runs another build than this dfs, and is safe to restart", next.name),
+        (_, Some((name, why)), _) => format!("wait before you restart {name}: {why}"),
+        _ if finalized => "all servers that answer run this build, and there is nothing to finalize".into(),
+        (.., Some(it)) if it.protocol.is_none() => format!("{} does not answer; finalizing waits for it", it.name),
+        (.., Some(it)) => format!("{} runs the release before; see: dfs upgrade mount --help", it.name),
+        _ => "all run the new release, and can still go back; when you are sure: dfs upgrade finalize".into(),
+    };
+    View {
+        protocol,
+        finalized,
+        can_finalize: !finalized && behind.is_none(),
+        next: next.map(|it| it.name.clone()),
+        advice,
+        servers,
+        sessions,
+    }
+}
+
+fn print(view: &View) {
+    let text = |value: &Option<String>| value.as_deref().map_or_else(|| "-".into(), output::harmless);
+    let mut table = Table::new(&["PROCESS", "MACHINE", "VERSION", "BUILD", "PROTOCOL", "RESTART"]);
+    let servers = view.servers.iter().map(|it| {
+        let restart = it.needed_for.as_ref().map(|why| format!("wait: {why}"));
+        (it, restart.unwrap_or_else(|| "safe".into()))
+    });
+    for (row, restart) in servers.chain(view.sessions.iter().map(|it| (it, "-".into()))) {
+        let protocol = row.protocol.map_or_else(|| "silent".into(), |it| it.to_string());
+        let name = output::harmless(&row.name);
+        table.row([
+            name,
+            text(&row.machine),
+            text(&row.version),
+            text(&row.build),
+            protocol,
+            restart,
+        ]);
+    }
+    table.print();
+    output::paragraph(&format!(
+        "The cluster has protocol {}; {}",
+        view.protocol,
+        output::harmless(&view.advice)
+    ));
+}

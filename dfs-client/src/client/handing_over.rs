@@ -1,0 +1,139 @@
+//! The old program's side of a [`Handover`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dfs_common::wire::lease::LEASE_MS;
+use dfs_common::{ErrorCode, FileHandleId, Reason, Result};
+use tokio::time::Instant;
+
+use super::Client;
+use crate::handover::{COUNTER_GAP, FileHandover, Handover};
+use crate::lock_table::known::Decider;
+use crate::meta::Buffers;
+use crate::mount::{Handle, Mount};
+
+#[derive(Debug, thiserror::Error)]
+enum NotReady {
+    #[error("its writes could not be made durable")]
+    Unsynced,
+    #[error("it is still changing locks at the metadata group")]
+    Locking,
+}
+
+impl Reason for NotReady {
+    fn code(&self) -> ErrorCode {
+        ErrorCode::Busy
+    }
+}
+
+/// While this exists, the kernel gets no answers that it may keep.
+#[derive(Debug)]
+pub struct Leaving(Client);
+
+impl Drop for Leaving {
+    fn drop(&mut self) {
+        self.0.mount().session.stay();
+    }
+}
+
+impl Client {
+    /// Does what takes long while programs still work. The next program could not tell the kernel
+    /// to drop answers of this one, so this waits until they have expired.
+    #[doc(hidden)]
+    pub async fn prepare_handover(&self) -> Leaving {
+        self.mount().session.begin_leaving();
+        let leaving = Leaving(self.clone());
+        tokio::time::sleep(Duration::from_millis(LEASE_MS)).await;
+        leaving
+    }
+}
+
+impl Leaving {
+    /// Leaves as little as possible to [`Self::hand_over`], during which programs wait.
+    pub async fn write_back(&self) {
+        let mount = self.0.mount();
+        let handles: Vec<FileHandleId> = mount.files.lock().handles.keys().copied().collect();
+        for id in handles {
+            // This carries the handles of an earlier session over.
+            let _ = self.0.handle(id).await;
+        }
+        let files: Vec<_> = mount.files.lock().open.values().cloned().collect();
+        if let Some(pages) = mount.pages.get() {
+            for file in &files {
+                pages.collect_stores(file, mount.deadline()).await;
+            }
+        }
+        mount.settle(mount.deadline()).await;
+    }
+
+    /// Calls `replace` with the state, which stays true until that returns. No call of this client
+    /// may be in progress. If `replace` returns, the client can go on.
+    pub async fn hand_over<T>(&self, deadline: Instant, replace: impl AsyncFnOnce(Handover) -> T) -> Result<T> {
+        let mount = Arc::clone(self.0.mount());
+        let settled = tokio::spawn(async move {
+            let is_settled = mount.settle(mount.deadline()).await;
+            // The first call finds them used, and the second unused.
+            mount.return_allowances().await;
+            mount.return_allowances().await;
+            mount.session.report_all_opens().await;
+            is_settled
+        });
+        if !matches!(tokio::time::timeout_at(deadline, settled).await, Ok(Ok(true))) {
+            return Err(NotReady::Unsynced.into());
+        }
+        let mount = self.0.mount();
+        let all_locks: Vec<_> = mount.locks.files.lock().values().cloned().collect();
+        let mut exchanges = Vec::new();
+        for locks in &all_locks {
+            let exchange = tokio::time::timeout_at(deadline, locks.exchange.lock()).await;
+            exchanges.push(exchange.map_err(|_| NotReady::Locking)?);
+        }
+        let is_unlocking = mount.files.lock().open.values().any(|file| file.lockers.is_unlocking());
+        if is_unlocking || all_locks.iter().any(|locks| locks.is_uncertain()) {
+            return Err(NotReady::Locking.into());
+        }
+        Ok(replace(state_of(mount)).await)
+    }
+}
+
+fn state_of(mount: &Mount) -> Handover {
+    let session = mount.session.state();
+    let (handles, next_handle) = {
+        let files = mount.files.lock();
+        (files.handles.clone(), files.next_handle)
+    };
+    let mut files = BTreeMap::new();
+    for (&id, handle) in handles.iter().filter(|(_, it)| it.file.session == session.id) {
+        let inode = handle.file.inode;
+        let file = files.entry(inode).or_insert_with(|| {
+            let locks = mount.locks.get(inode).filter(|locks| locks.session == session.id);
+            let known = locks.as_ref().map(|locks| locks.known.lock());
+            FileHandover {
+                inode,
+                handles: Vec::new(),
+                has_error: false,
+                locks: known.as_ref().map(|known| known.table.clone()).unwrap_or_default(),
+                lockers: handle.file.lockers.holders(),
+                decides_locks: known.is_some_and(|known| known.decider == Decider::Mount),
+            }
+        });
+        file.handles.push((id, handle.mode));
+        file.has_error |= has_error(mount, handle);
+    }
+    Handover {
+        session,
+        next_mutation: mount.chunks.next_mutation() + COUNTER_GAP,
+        next_handle,
+        last_program: mount.programs.lock().last(),
+        last_wait: mount.locks.waits.lock().number().0,
+        files: files.into_values().collect(),
+    }
+}
+
+fn has_error(mount: &Mount, handle: &Handle) -> bool {
+    let synced = *handle.synced.lock();
+    let has_failed_write = handle.file.inner.lock().errors().has_news(synced.late);
+    has_failed_write || mount.session.is_refused(handle.file.inode, synced.refused)
+}

@@ -1,0 +1,58 @@
+//! What a mount passes on to the program that replaces it (docs/design/client.md).
+//!
+//! The session goes on, so locks and removed files stay. Everything else that the session owns is
+//! made durable or given up, and nothing cached is passed on.
+//!
+//! Another release reads this as JSON. So a field is never renamed, and a new one needs a default.
+
+use std::collections::BTreeSet;
+
+use dfs_common::{FileHandleId, InodeId, LockOwner, LockTable, MappedHost, SessionId, VolumeId};
+use serde::{Deserialize, Serialize};
+
+use crate::options::OpenMode;
+
+/// The old program may still number some requests after it has reported its counters.
+pub(crate) const COUNTER_GAP: u64 = 1 << 24;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Handover {
+    pub(crate) session: SessionState,
+    /// Storage nodes take a repeated number for a repeated request.
+    pub(crate) next_mutation: u64,
+    pub(crate) next_handle: u64,
+    pub(crate) last_program: u64,
+    pub(crate) last_wait: u64,
+    pub(crate) files: Vec<FileHandover>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SessionState {
+    pub(crate) id: SessionId,
+    pub(crate) root: InodeId,
+    pub(crate) host: Option<Box<MappedHost>>,
+    pub(crate) recorded: BTreeSet<VolumeId>,
+    pub(crate) lease_ms: u64,
+    pub(crate) next_change: u64,
+    /// The end of the inode numbers that the session has reserved.
+    pub(crate) reserved_end: InodeId,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FileHandover {
+    pub(crate) inode: InodeId,
+    pub(crate) handles: Vec<(FileHandleId, OpenMode)>,
+    /// A write or a change has failed, and the next fsync must say so.
+    pub(crate) has_error: bool,
+    pub(crate) locks: LockTable,
+    /// Each with the handle through which it has locked.
+    pub(crate) lockers: Vec<(LockOwner, FileHandleId)>,
+    pub(crate) decides_locks: bool,
+}
+
+impl Handover {
+    /// The open files, each with its handles.
+    pub fn files(&self) -> impl Iterator<Item = (InodeId, &[(FileHandleId, OpenMode)])> {
+        self.files.iter().map(|file| (file.inode, file.handles.as_slice()))
+    }
+}

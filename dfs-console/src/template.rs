@@ -1,0 +1,143 @@
+//! Makes the arguments of a command from a fixed template and from what people have typed.
+//!
+//! Invariant: a value becomes one argument, or the value of the option that the template names. It
+//! never becomes an option, and no shell sees it.
+//!
+//! | word | the value |
+//! |---|---|
+//! | `{key}` | is required |
+//! | `--option={key}` | may be empty, which drops the option; `{key!}` requires it |
+//! | `{key*}` | is a list, with spaces between its items |
+//! | `{/key}` | is a path in the cluster |
+//! | `{<key}` | goes to standard input |
+
+const VALUE_MAX_BYTES: usize = 4096;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Word {
+    Text(String),
+    /// It begins with a slash, and has no `..`.
+    Path(String),
+    Secret(String),
+}
+
+impl Word {
+    pub(crate) fn of(line: &str) -> Vec<Self> {
+        line.split(' ').map(|word| Self::Text(word.to_owned())).collect()
+    }
+
+    /// For people.
+    pub(crate) fn line(words: &[Self]) -> String {
+        let shown = words.iter().filter_map(|word| match word {
+            Self::Text(text) | Self::Path(text) => Some(text.as_str()),
+            Self::Secret(_) => None,
+        });
+        shown.collect::<Vec<_>>().join(" ")
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Unfit {
+    Missing(&'static str),
+    Wrong(&'static str, &'static str),
+}
+
+impl std::fmt::Display for Unfit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Missing(key) => write!(f, "the {key} is missing"),
+            Self::Wrong(key, why) => write!(f, "the {key} {why}"),
+        }
+    }
+}
+
+/// What precedes the placeholder of a word, the placeholder, and its key.
+fn placeholder(word: &'static str) -> Option<(&'static str, &'static str, &'static str)> {
+    let (option, inner) = word.strip_suffix('}')?.split_once('{')?;
+    Some((option, inner, inner.trim_matches(['/', '<', '*', '!'])))
+}
+
+pub(crate) fn keys(template: &'static str) -> impl Iterator<Item = &'static str> {
+    template.split(' ').filter_map(placeholder).map(|(.., key)| key)
+}
+
+pub(crate) fn fill(template: &'static str, value_of: impl Fn(&str) -> String) -> Result<Vec<Word>, Unfit> {
+    let mut words = Vec::new();
+    for word in template.split(' ') {
+        let Some((option, inner, key)) = placeholder(word) else {
+            words.push(Word::Text(word.to_owned()));
+            continue;
+        };
+        let typed = value_of(key);
+        // Spaces belong to a passphrase and to the end of a name.
+        let value = if inner.starts_with(['<', '/']) {
+            &typed
+        } else {
+            typed.trim()
+        };
+        if value.len() > VALUE_MAX_BYTES || value.contains(['\0', '\n']) {
+            return Err(Unfit::Wrong(key, "must be one line of at most 4,096 bytes"));
+        } else if value.is_empty() && (option.is_empty() || inner.ends_with('!')) {
+            return Err(Unfit::Missing(key));
+        } else if inner.starts_with('<') {
+            words.push(Word::Secret(value.to_owned()));
+        } else if inner.starts_with('/') {
+            if value.split('/').any(|name| name == "..") {
+                return Err(Unfit::Wrong(key, "must not contain .."));
+            }
+            words.push(Word::Path(format!("/{}", value.trim_start().trim_start_matches('/'))));
+        } else {
+            let items = value.split(|it: char| it.is_whitespace() && inner.contains('*'));
+            for item in items.filter(|item| !item.is_empty()) {
+                if option.is_empty() && item.starts_with('-') {
+                    return Err(Unfit::Wrong(key, "must not begin with a hyphen"));
+                }
+                words.push(Word::Text(format!("{option}{item}")));
+            }
+        }
+    }
+    Ok(words)
+}
+
+/// The values in a line that has them in the places of the template's placeholders.
+pub(crate) fn values_in<'l>(template: &'static str, line: &'l str) -> Option<Vec<(&'static str, &'l str)>> {
+    let (patterns, words): (Vec<_>, Vec<_>) = (template.split(' ').collect(), line.split(' ').collect());
+    let pairs = patterns.iter().zip(&words).filter(|(pattern, word)| pattern != word);
+    let values = pairs.map(|(pattern, word)| {
+        let (option, inner, key) = placeholder(pattern)?;
+        (option.is_empty() && inner == key && !word.starts_with('{')).then_some((key, *word))
+    });
+    values.collect::<Option<_>>().filter(|_| patterns.len() == words.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn filled(template: &'static str, value: &str) -> Result<Vec<Word>, Unfit> {
+        fill(template, |_| value.to_owned())
+    }
+
+    #[test]
+    fn what_people_type_stays_a_value() {
+        let text = |words: &[&str]| Ok(words.iter().map(|it| Word::Text((*it).to_owned())).collect());
+        assert_eq!(filled("add {name}", " a b;$(c) "), text(&["add", "a b;$(c)"]));
+        assert_eq!(
+            filled("add --for={time}", "--cluster=x"),
+            text(&["add", "--for=--cluster=x"])
+        );
+        assert_eq!(filled("add --for={time}", " "), text(&["add"]));
+        assert_eq!(filled("--role={roles*}", "a  b"), text(&["--role=a", "--role=b"]));
+        assert_eq!(filled("{/path}", "-v/ü "), Ok(vec![Word::Path("/-v/ü ".into())]));
+        for (template, value) in [
+            ("{name}", "--help"),
+            ("{entries*}", "a -R"),
+            ("{/path}", "a/../.."),
+            ("{name}", ""),
+            ("--as={user!}", ""),
+            ("{<passphrase}", "a\nb"),
+        ] {
+            assert!(filled(template, value).is_err(), "{template} {value}");
+        }
+    }
+}

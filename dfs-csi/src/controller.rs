@@ -1,0 +1,256 @@
+//! Makes, expands and removes volumes. Each call can be repeated, also after it was cut off.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::XattrFlags;
+use serde::Deserialize;
+
+use crate::commands::Commands;
+use crate::layout::{Busy, Layout, Name, flags_for, page};
+use crate::messages::{
+    Capacity, CapacityRange, Confirmed, ContentSource, CreateVolume, Empty, ExpandVolume, Id, List, OneVolume,
+    ValidateCapabilities, Validated, Volume, VolumeCapability, Volumes,
+};
+use crate::status::{Answer, Code, failed, required};
+
+/// For a request without a size.
+const DEFAULT_BYTES: i64 = 1 << 30;
+
+/// On a volume's directory: a hash of the source and the parameters with which it was made.
+const ORIGIN: &str = "user.csi.origin";
+
+/// Parameters of a storage class, which are options of `dfs volume create` and `dfs policy set`.
+const OF_VOLUME: [&str; 2] = ["inodes", "owner"];
+const OF_POLICY: [&str; 3] = ["profile", "read", "write"];
+
+#[derive(Debug)]
+pub struct Controller {
+    pub(crate) layout: Layout,
+    pub(crate) commands: Commands,
+    pub(crate) busy: Busy,
+}
+
+#[derive(Debug, Deserialize)]
+struct Listed {
+    path: Option<PathBuf>,
+    limit_bytes: Option<i64>,
+}
+
+fn size_in(range: Option<&CapacityRange>) -> Answer<i64> {
+    match range.map_or((0, 0), |it| (it.required_bytes, it.limit_bytes)) {
+        (..0, _) | (_, ..0) => Err(Code::InvalidArgument.because("a size is negative")),
+        (0, 0) => Ok(DEFAULT_BYTES),
+        (0, limit) => Ok(limit.min(DEFAULT_BYTES)),
+        (required, limit) if limit == 0 || required <= limit => Ok(required),
+        _ => Err(Code::OutOfRange.because("the required size is above the limit")),
+    }
+}
+
+/// `Ok(Err)`: dfs cannot offer one of them.
+fn check(capabilities: &[VolumeCapability]) -> Answer<Result<(), String>> {
+    if capabilities.is_empty() {
+        return Err(Code::InvalidArgument.because("the capabilities are missing"));
+    }
+    Ok(capabilities.iter().try_for_each(|it| flags_for(it).map(drop)))
+}
+
+fn options(parameters: &BTreeMap<String, String>, keys: &[&str]) -> Vec<String> {
+    let chosen = parameters.iter().filter(|(key, _)| keys.contains(&key.as_str()));
+    chosen.map(|(key, value)| format!("--{key}={value}")).collect()
+}
+
+/// Names reach the metadata group a moment after their calls.
+pub(crate) fn make_durable(directory: &Path) -> Answer<()> {
+    File::open(directory)
+        .and_then(|it| it.sync_all())
+        .map_err(failed("sync", directory))
+}
+
+impl Controller {
+    #[must_use]
+    pub fn new(layout: Layout, commands: Commands) -> Self {
+        let busy = Busy::default();
+        Self { layout, commands, busy }
+    }
+
+    /// The sizes of the driver's volumes, also of unfinished and deleted ones. 0: it has no limit.
+    pub(crate) fn sizes(&self) -> Answer<BTreeMap<Name, i64>> {
+        let all = self.commands.list::<Vec<Listed>>("volume list")?.into_iter();
+        let own = all.filter_map(|it| Some((self.layout.name_of(&it.path?)?, it.limit_bytes.unwrap_or(0))));
+        Ok(own.collect())
+    }
+
+    pub(crate) fn create(&self, request: &CreateVolume) -> Answer<OneVolume> {
+        let name = Name::of(required("the name", &request.name)?);
+        check(&request.capabilities)?.map_err(|why| Code::InvalidArgument.because(why))?;
+        let mut parameters = request.parameters.clone();
+        parameters.retain(|key, _| !key.starts_with("csi.storage.k8s.io/"));
+        let is_known = |key: &&String| OF_VOLUME.iter().chain(&OF_POLICY).any(|known| known == key);
+        let mut unknown = parameters
+            .keys()
+            .filter(|key| !is_known(key))
+            .chain(request.mutable_parameters.keys());
+        if let Some(key) = unknown.next() {
+            let known = [&OF_VOLUME[..], &OF_POLICY].concat().join(", ");
+            return Err(Code::InvalidArgument.because(format!("there is no parameter {key:?}; there are: {known}")));
+        }
+        let mut bytes = size_in(request.capacity_range.as_ref())?;
+        let source = request.source.clone().unwrap_or_default();
+        let ids = [&source.snapshot, &source.volume].map(|it| it.as_ref().map(|it| &it.id));
+        let origin = blake3::hash(serde_json::json!([ids, parameters]).to_string().as_bytes());
+
+        let _turn = self.busy.take(&name)?;
+        if self.layout.exists(&self.layout.data(&name))? {
+            let (path, mut found) = (self.layout.volume(&name), [0; 32]);
+            rustix::fs::getxattr(&path, ORIGIN, &mut found).map_err(failed("read", &path))?;
+            bytes = self.sizes()?.get(&name).copied().unwrap_or(0);
+            let range = request.capacity_range.clone().unwrap_or_default();
+            if origin != found || bytes < range.required_bytes || (1..bytes).contains(&range.limit_bytes) {
+                return Err(Code::AlreadyExists.because(format!("{name} has another size, source or parameters")));
+            }
+        } else if let Err(failure) = self.make(&name, (bytes, &parameters), &source, origin.as_bytes()) {
+            // Kubernetes deletes only volumes that it has got.
+            let _ = self.discard(&name);
+            return Err(failure);
+        }
+        make_durable(&self.layout.volume(&name))?;
+        let volume = Some(Volume {
+            capacity_bytes: bytes,
+            id: name.to_string(),
+            source: request.source.clone(),
+        });
+        Ok(OneVolume { volume })
+    }
+
+    fn make(
+        &self,
+        name: &Name,
+        (bytes, parameters): (i64, &BTreeMap<String, String>),
+        source: &ContentSource,
+        origin: &[u8],
+    ) -> Answer<()> {
+        let (path, filling) = (self.layout.volume(name), self.layout.filling(name));
+        let root = self.layout.mount.join(&self.layout.root);
+        // Users of the nodes have no business there.
+        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&root);
+        made.map_err(failed("create", &root))?;
+        self.remove_tree(&filling)?;
+        let verb = if self.sizes()?.contains_key(name) {
+            "volume set"
+        } else {
+            "volume create"
+        };
+        let limits = [options(parameters, &OF_VOLUME), vec![format!("--bytes={bytes}")]].concat();
+        self.commands.run(verb, &path, &limits)?;
+        let policy = options(parameters, &OF_POLICY);
+        if !policy.is_empty() {
+            self.commands.run("policy set", &path, &policy)?;
+        }
+        rustix::fs::setxattr(&path, ORIGIN, origin, XattrFlags::empty()).map_err(failed("mark", &path))?;
+        match (&source.snapshot, &source.volume) {
+            (Some(snapshot), _) => self.copy_snapshot(&snapshot.id, &filling)?,
+            (_, Some(volume)) => self.copy_volume(&volume.id, name)?,
+            // Pods run with any uid, unless the volume has an owner.
+            _ => make_empty(
+                &path,
+                &filling,
+                if parameters.contains_key("owner") { 0o755 } else { 0o777 },
+            )
+            .map_err(failed("create", &filling))?,
+        }
+        fs::rename(&filling, self.layout.data(name)).map_err(failed("rename", &filling))
+    }
+
+    pub(crate) fn delete(&self, request: &Id) -> Answer<Empty> {
+        if let Some(name) = Name::parse(required("the volume's id", &request.id)?) {
+            let (_turn, data) = (self.busy.take(&name)?, self.layout.data(&name));
+            if self.layout.exists(&data)? {
+                fs::rename(&data, self.layout.filling(&name)).map_err(failed("rename", &data))?;
+            }
+            self.discard(&name)?;
+        }
+        Ok(Empty {})
+    }
+
+    /// Removes what is left of a volume without `data`. Its snapshots outlive it, and the last one
+    /// takes the empty volume along.
+    pub(crate) fn discard(&self, name: &Name) -> Answer<()> {
+        let path = self.layout.volume(name);
+        if !self.layout.exists(&path)? || self.layout.exists(&self.layout.data(name))? {
+            return Ok(());
+        }
+        self.remove_tree(&self.layout.filling(name))?;
+        make_durable(&path)?;
+        if !self.sizes()?.contains_key(name) {
+            return fs::remove_dir(&path).map_err(failed("remove", &path));
+        } else if self.remove_scaffolding(name)? == 0 {
+            self.commands.run("volume remove", &path, &["--with-files".into()])?;
+        }
+        Ok(())
+    }
+
+    fn remove_tree(&self, path: &Path) -> Answer<()> {
+        if self.layout.exists(path)? {
+            fs::remove_dir_all(path).map_err(failed("remove", path))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn expand(&self, request: &ExpandVolume) -> Answer<Capacity> {
+        required("the volume's id", &request.volume_id)?;
+        let range = request.capacity_range.as_ref();
+        let wanted = size_in(Some(
+            range.ok_or_else(|| Code::InvalidArgument.because("the size is missing"))?,
+        ))?;
+        let name = self.layout.existing(&request.volume_id)?;
+        let _turn = self.busy.take(&name)?;
+        let bytes = self.sizes()?.get(&name).map_or(wanted, |&present| present.max(wanted));
+        self.commands
+            .run("volume set", &self.layout.volume(&name), &[format!("--bytes={bytes}")])?;
+        Ok(Capacity { bytes })
+    }
+
+    pub(crate) fn validate(&self, request: &ValidateCapabilities) -> Answer<Validated> {
+        let (id, checked) = (
+            required("the volume's id", &request.volume_id)?,
+            check(&request.capabilities)?,
+        );
+        self.layout.existing(id)?;
+        let capabilities = request.capabilities.clone();
+        Ok(Validated {
+            confirmed: checked.is_ok().then_some(Confirmed { capabilities }),
+            message: checked.err().unwrap_or_default(),
+        })
+    }
+
+    pub(crate) fn list(&self, request: &List) -> Answer<Volumes> {
+        let mut all = Vec::new();
+        for (name, capacity_bytes) in self.sizes()? {
+            let volume = Some(Volume {
+                capacity_bytes,
+                id: name.to_string(),
+                source: None,
+            });
+            if self.layout.exists(&self.layout.data(&name))? {
+                all.push(OneVolume { volume });
+            }
+        }
+        let (entries, next_token) = page(all, request)?;
+        Ok(Volumes { entries, next_token })
+    }
+
+    pub(crate) fn capacity(&self) -> Answer<Capacity> {
+        let bytes = self.layout.room()?.try_into().unwrap_or(i64::MAX);
+        Ok(Capacity { bytes })
+    }
+}
+
+fn make_empty(volume: &Path, directory: &Path, mode: u32) -> std::io::Result<()> {
+    let owner = fs::metadata(volume)?;
+    fs::create_dir(directory)?;
+    std::os::unix::fs::chown(directory, Some(owner.uid()), Some(owner.gid()))?;
+    fs::set_permissions(directory, fs::Permissions::from_mode(mode))
+}

@@ -1,0 +1,64 @@
+//! What the handlers know of the kernel's handles, for the program that replaces this one.
+
+use std::fs::File;
+use std::sync::{Arc, Weak};
+
+use super::Handlers;
+use crate::handover::{HandlersState, Handover};
+use crate::resumed;
+
+impl Handlers {
+    /// Whether the only requests in progress are calls for locks that have been suspended.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        self.requests.in_progress() == self.pause.suspended().len()
+    }
+
+    pub(crate) fn state(&self) -> HandlersState {
+        let (next_directory, directories) = self.answers.directories.handles();
+        let (with_set_id, appending) = self.answers.privileged.all();
+        HandlersState {
+            next_directory,
+            directories,
+            with_set_id,
+            appending,
+            wal_indexes: self.answers.wal.all(),
+            lock_calls: self.pause.suspended(),
+        }
+    }
+
+    /// Must precede the first request.
+    pub(crate) fn restore(&self, handover: &Handover) {
+        let (answers, state) = (&self.answers, &handover.handlers);
+        let directories = &answers.directories;
+        directories.restore(&self.client, state.next_directory, &state.directories);
+        answers.privileged.restore(&state.with_set_id, &state.appending);
+        answers.wal.restore(&state.wal_indexes);
+        for (inode, handles) in handover.client.files() {
+            for &(handle, _) in handles.iter().filter(|(_, mode)| mode.read || !mode.append) {
+                answers.kernel.files.open(inode).keep(handle);
+            }
+            let length_bytes = self.client.open_length(inode);
+            if let Some((file, length_bytes)) = answers.kernel.files.get(inode).zip(length_bytes) {
+                file.show(length_bytes);
+            }
+        }
+    }
+
+    /// Takes up the calls that wait for locks. Nobody knows which pages the kernel has, so it drops
+    /// those of all open files.
+    pub(crate) fn go_on(&self, handover: &Handover, device: &Arc<File>) {
+        for &call in &handover.handlers.lock_calls {
+            let device = Arc::downgrade(device);
+            self.serve_lock(call, move |outcome| {
+                if let Some(device) = Weak::upgrade(&device) {
+                    resumed::answer(&device, call.unique, outcome);
+                }
+            });
+        }
+        for (inode, _) in handover.client.files() {
+            let client = self.client.clone();
+            let refresh = async move { client.refresh_kernel(inode).await };
+            self.requests.within(|| tokio::spawn(refresh));
+        }
+    }
+}
