@@ -20,6 +20,8 @@ pub struct Handover {
     pub(crate) session: SessionState,
     /// Storage nodes take a repeated number for a repeated request.
     pub(crate) next_mutation: u64,
+    /// The group refuses a data id that the session has used.
+    pub(crate) next_data: u64,
     pub(crate) next_handle: u64,
     pub(crate) last_program: u64,
     pub(crate) last_wait: u64,

@@ -153,6 +153,14 @@ impl Keys {
         Ok(NewKey { volume, data, wrapped })
     }
 
+    pub(crate) fn next_data_number(&self) -> u64 {
+        self.next_number.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn continue_at(&self, data_number: u64) {
+        self.next_number.store(data_number, Ordering::Relaxed);
+    }
+
     /// Makes the key of a file in this directory whose inode number the group will choose.
     pub(crate) fn for_unnumbered(&self, origin: SessionId, directory: InodeId) -> Result<NewKey> {
         let volume = self.claim(origin, directory).volume;

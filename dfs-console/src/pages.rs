@@ -161,7 +161,7 @@ pub(crate) const PAGES: &[Page] = &[
                 .when(|it| it["used_inodes"].as_u64() > Some(1)).warns("All files of the volume are lost."),
         ]).all(&[
             Action::new("Create a volume", "volume create {/path} --bytes={bytes} --inodes={inodes} --owner={owner}")
-                .with(&[("Path", "path", "/projects"), LIMITS[0], LIMITS[1], ("Owner", "owner", "a user, or nobody")]),
+                .with(&[("Path", "path", "/projects"), LIMITS[0], LIMITS[1], ("Owner", "owner", "a user, if any")]),
         ]),
     ]).live(),
     Page::new("Data", "quotas", "Quotas", &[

@@ -26,10 +26,12 @@ impl Word {
         line.split(' ').map(|word| Self::Text(word.to_owned())).collect()
     }
 
-    /// For people.
+    /// For people, who may paste it into a shell.
     pub(crate) fn line(words: &[Self]) -> String {
+        let is_plain = |it: char| it.is_alphanumeric() || "-_=/.,:@%+".contains(it);
         let shown = words.iter().filter_map(|word| match word {
-            Self::Text(text) | Self::Path(text) => Some(text.as_str()),
+            Self::Text(text) | Self::Path(text) if text.chars().all(is_plain) => Some(text.clone()),
+            Self::Text(text) | Self::Path(text) => Some(format!("'{}'", text.replace('\'', r"'\''"))),
             Self::Secret(_) => None,
         });
         shown.collect::<Vec<_>>().join(" ")
@@ -45,8 +47,8 @@ pub(crate) enum Unfit {
 impl std::fmt::Display for Unfit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Missing(key) => write!(f, "the {key} is missing"),
-            Self::Wrong(key, why) => write!(f, "the {key} {why}"),
+            Self::Missing(key) => write!(f, "the field \"{key}\" is empty"),
+            Self::Wrong(key, why) => write!(f, "the field \"{key}\" {why}"),
         }
     }
 }
@@ -87,7 +89,9 @@ pub(crate) fn fill(template: &'static str, value_of: impl Fn(&str) -> String) ->
             }
             words.push(Word::Path(format!("/{}", value.trim_start().trim_start_matches('/'))));
         } else {
-            let items = value.split(|it: char| it.is_whitespace() && inner.contains('*'));
+            // The entries of an access list have commas of their own.
+            let is_between = |it: char| it.is_whitespace() || (it == ',' && !option.is_empty());
+            let items = value.split(|it| is_between(it) && inner.contains('*'));
             for item in items.filter(|item| !item.is_empty()) {
                 if option.is_empty() && item.starts_with('-') {
                     return Err(Unfit::Wrong(key, "must not begin with a hyphen"));
@@ -127,8 +131,9 @@ mod tests {
             text(&["add", "--for=--cluster=x"])
         );
         assert_eq!(filled("add --for={time}", " "), text(&["add"]));
-        assert_eq!(filled("--role={roles*}", "a  b"), text(&["--role=a", "--role=b"]));
+        assert_eq!(filled("--role={roles*}", "a,  b"), text(&["--role=a", "--role=b"]));
         assert_eq!(filled("{/path}", "-v/ü "), Ok(vec![Word::Path("/-v/ü ".into())]));
+        assert_eq!(Word::line(&filled("add {name}", "a b's").unwrap()), r"add 'a b'\''s'");
         for (template, value) in [
             ("{name}", "--help"),
             ("{entries*}", "a -R"),

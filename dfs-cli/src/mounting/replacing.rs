@@ -19,7 +19,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use dfs_fuse::{Handover, Mounted};
 use rustix::net::{self, RecvAncillaryBuffer, RecvAncillaryMessage, SendAncillaryBuffer, SendAncillaryMessage};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
 
@@ -64,7 +64,9 @@ fn address(pid: u32) -> String {
 /// Returns when the mount with this pid has begun to run `program`.
 pub(crate) async fn request(pid: u32, program: &Path) -> anyhow::Result<()> {
     let stream = UnixStream::connect(address(pid)).await;
-    let mut stream = stream.context("its program cannot hand over; unmount it, and mount again")?;
+    let mut stream = stream
+        .ok()
+        .context("its program cannot hand over; unmount it, and mount again")?;
     ensure!(
         stream.peer_cred()?.pid() == Some(pid.cast_signed()),
         "another process has taken its socket"
@@ -115,8 +117,14 @@ async fn replace(
     let mut path = Vec::new();
     timeout(REQUEST_DEADLINE, stream.take(TEXT_MAX_BYTES).read_to_end(&mut path)).await??;
     let program = PathBuf::from(std::ffi::OsString::from_vec(path));
-    check_place(program.clone(), mounted.mount_point().to_owned()).await?;
-    rehearse(&program).await?;
+    let checks = async {
+        check_place(program.clone(), mounted.mount_point().to_owned()).await?;
+        rehearse(&program).await
+    };
+    let checked = timeout(REHEARSAL_DEADLINE, checks).await;
+    checked.context("the cluster has not answered in time")??;
+    let connection = stream.ready(Interest::WRITABLE).await?;
+    ensure!(!connection.is_write_closed(), "the command was interrupted");
     tracing::info!(program = %program.display(), "replacing the mount's program");
     let mut execute = |handover: &Handover, device: BorrowedFd<'_>| {
         let input = match send(handover, device) {
@@ -155,11 +163,17 @@ fn command(program: &Path, step: &str) -> Command {
 /// There is no way back after the replacement. So the new program first shows that it runs here,
 /// accepts the arguments and the configuration, and is accepted by the cluster.
 async fn rehearse(program: &Path) -> anyhow::Result<()> {
-    let mut command = tokio::process::Command::from(command(program, REHEARSE));
-    let run = command.stdin(Stdio::null()).kill_on_drop(true).output();
-    let ended = timeout(REHEARSAL_DEADLINE, run).await;
-    let ended = ended.context("the new program has not reached the cluster in time")?;
-    let ended = ended.with_context(|| format!("{} cannot be started", program.display()))?;
+    let run = async |command: Command| {
+        let mut command = tokio::process::Command::from(command);
+        let ended = command.stdin(Stdio::null()).kill_on_drop(true).output().await;
+        ended.with_context(|| format!("{} cannot be started", program.display()))
+    };
+    // An earlier release would take the rehearsal for a second mount.
+    let mut question = Command::new(program);
+    question.args(["upgrade", "--help"]);
+    let knows_upgrades = run(question).await?.status.success();
+    ensure!(knows_upgrades, "{} cannot take over: it is too old", program.display());
+    let ended = run(command(program, REHEARSE)).await?;
     let complaint = String::from_utf8_lossy(&ended.stderr);
     let complaint = complaint.lines().next_back().unwrap_or("it is no dfs that can");
     let is_able = ended.status.success() && String::from_utf8_lossy(&ended.stdout).trim() == ABLE;

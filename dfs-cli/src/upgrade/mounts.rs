@@ -23,7 +23,10 @@ pub(super) fn replace_one(mount_point: &Path, program: Option<&Path>) -> Outcome
         Some(path) => path.canonicalize().with_context(|| path.display().to_string())?,
         None => std::env::current_exe()?,
     };
-    let path = dfs_fuse::resolve_mount_point(mount_point)?;
+    let path = match dfs_fuse::resolve_mount_point(mount_point) {
+        Err(dfs_fuse::MountError::Missing(path)) => path,
+        path => path?,
+    };
     let entry = mounts::mounted_on(&path)?.filter(|entry| entry.file_system == FILE_SYSTEM_TYPE);
     let entry = entry.with_context(|| format!("{} is no mount point of dfs", path.display()))?;
     let server = running::serving(&entry)?;

@@ -1,5 +1,6 @@
 //! `dfs upgrade status`.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use dfs_client::AdminClient;
@@ -94,12 +95,15 @@ const fn earlier() -> Speaker {
 
 /// In the order of their restarts: the leader last, so that there is only one election.
 async fn servers(client: &AdminClient) -> Outcome<Vec<Row>> {
-    let mut asking = JoinSet::new();
-    for server in client.servers().await {
+    let (mut asking, status): (_, ClusterStatus) = (JoinSet::new(), client.status().await?);
+    // That list lacks the storage nodes if the leader has just changed.
+    let mut servers: BTreeMap<_, _> = client.servers().await.into_iter().collect();
+    servers.extend(status.routing.nodes.iter().map(|(&id, node)| (id.into(), node.address)));
+    for server in servers {
         asking.spawn(ask(client.clone(), server));
     }
     let answers: Outcome<Vec<_>> = asking.join_all().await.into_iter().collect();
-    let (mut answers, status): (_, ClusterStatus) = (answers?, client.status().await?);
+    let mut answers = answers?;
     let leader = status.leader.map(NodeName::from);
     answers.sort_by_key(|(name, _)| {
         (
@@ -143,12 +147,20 @@ fn judge(protocol: u32, servers: Vec<Row>, sessions: Vec<Row>) -> View {
         .find_map(|it| Some((&it.name, it.needed_for.as_ref()?)));
     let behind = all().find(|it| it.protocol != Some(newest));
     let finalized = newest <= protocol;
+    let refused = servers.iter().find(|it| it.protocol.is_some_and(|own| own < protocol));
     let advice = match (next, blocked, behind) {
+        _ if let Some(it) = refused => format!(
+            "{} runs an earlier release, and is refused until it is upgraded",
+            it.name
+        ),
         (Some(next), ..) => format!("{} runs another build than this dfs, and is safe to restart", next.name),
         (_, Some((name, why)), _) => format!("wait before you restart {name}: {why}"),
         _ if finalized => "all servers that answer run this build, and there is nothing to finalize".into(),
         (.., Some(it)) if it.protocol.is_none() => format!("{} does not answer; finalizing waits for it", it.name),
-        (.., Some(it)) => format!("{} runs the release before; see: dfs upgrade mount --help", it.name),
+        (.., Some(it)) => format!(
+            "{} runs the release before; replace its program, or mount again",
+            it.name
+        ),
         _ => "all run the new release, and can still go back; when you are sure: dfs upgrade finalize".into(),
     };
     View {

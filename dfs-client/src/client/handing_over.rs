@@ -16,7 +16,7 @@ use crate::mount::{Handle, Mount};
 
 #[derive(Debug, thiserror::Error)]
 enum NotReady {
-    #[error("its writes could not be made durable")]
+    #[error("its writes could not be made durable, for reasons that its log has")]
     Unsynced,
     #[error("it is still changing locks at the metadata group")]
     Locking,
@@ -125,6 +125,7 @@ fn state_of(mount: &Mount) -> Handover {
     Handover {
         session,
         next_mutation: mount.chunks.next_mutation() + COUNTER_GAP,
+        next_data: mount.session.keys.next_data_number() + COUNTER_GAP,
         next_handle,
         last_program: mount.programs.lock().last(),
         last_wait: mount.locks.waits.lock().number().0,

@@ -29,6 +29,7 @@ impl Client {
     /// recall may ask for locks.
     pub(crate) fn take_over(mount: &Mount, handover: &Handover) {
         mount.chunks.continue_at(handover.next_mutation);
+        mount.session.keys.continue_at(handover.next_data);
         mount.files.lock().next_handle = handover.next_handle;
         mount.locks.waits.lock().continue_after(handover.last_wait);
         let mut programs = Programs::after(handover.last_program);

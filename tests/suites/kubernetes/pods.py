@@ -65,7 +65,10 @@ class Scenario:
     def wait_ready(self, pod):
         if not (pod.service and "probes" in self.skipped):
             for kind in ("startup", "readiness", "liveness"):
-                soon(lambda kind=kind: pod.probe(kind))
+                try:
+                    soon(lambda kind=kind: pod.probe(kind))
+                except OSError as error:
+                    raise AssertionError(f"the {kind} probe of {pod.name} fails") from error
         return pod
 
     def admin(self, *command, **options):

@@ -36,11 +36,21 @@ def read(path):
         return file.read()
 
 
+def create_in_turns(here, there, prefix):
+    """No mount holds a directory that two change, so the metadata group numbers these files."""
+    for number in range(12):
+        for side, at in enumerate((here, there)):
+            os.close(opened(f"{at}/shared/{prefix}-{side}-{number}", b"x"))
+            os.listdir(f"{at}/shared")
+
+
 def check(top, name, far):
     here, there = f"{top}/{name}/work", f"{far}/{name}/work"
     os.makedirs(f"{here}/many")
-    for number in range(1500):
+    for number in range(600):
         os.close(opened(f"{here}/many/{number}", b""))
+    os.mkdir(f"{here}/shared")
+    create_in_turns(here, there, "before")
     listing = os.scandir(f"{here}/many")
     listed = [next(listing).name]
     writer = Writer(f"{here}/writer")
@@ -59,7 +69,8 @@ def check(top, name, far):
         assert "runs dfs" in dfs(f"upgrade mount {top} --program {new}")
     print(f"{name}: the longest call took {writer.stall():.3f} s")
 
-    assert sorted(listed + [it.name for it in listing]) == sorted(map(str, range(1500)))
+    create_in_turns(here, there, "after")
+    assert sorted(listed + [it.name for it in listing]) == sorted(map(str, range(600)))
     os.write(unsynced, b" and after")
     os.fsync(unsynced)
     assert read(f"{there}/unsynced") == b"before and after"

@@ -30,7 +30,7 @@ run("pg_ctl", "-w", "-l", f"{sockets}/log", "-o", f"-k {sockets} -h ''", "start"
 atexit.register(subprocess.run, [f"{BIN}/pg_ctl", "-s", "-m", "immediate", "stop"], stderr=subprocess.DEVNULL, **AS)
 run("pgbench", "-q", "-i", "-s", "2")
 new = shutil.copy(DFS, f"{LOCAL}/dfs-new")
-bench = start(f"{BIN}/pgbench", "-c", "4", "-T", "30", "-l", f"--log-prefix={sockets}/times", **AS)
+bench = start(f"{BIN}/pgbench", "-c", "4", "-T", "45", "-l", f"--log-prefix={sockets}/times", **AS)
 for program in (new, DFS, new, DFS, new):
     time.sleep(2)
     dfs(f"upgrade mount {MOUNT} --program {program}")
