@@ -5,7 +5,7 @@
 //! merely stops waiting for it.
 
 mod attributes;
-mod handing_over;
+pub(crate) mod handing_over;
 mod io;
 mod kernel;
 mod listing;
@@ -39,8 +39,6 @@ use crate::meta::refusals::ReportedUpTo;
 use crate::mount::Mount;
 use crate::mount::cached::Cached;
 use crate::network::ClientNetwork;
-
-pub use handing_over::Leaving;
 
 /// One mount. Clones share it; the background tasks end with the last clone.
 #[derive(Clone)]

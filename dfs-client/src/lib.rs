@@ -84,7 +84,7 @@ pub mod verify;
 
 pub use admin::AdminClient;
 #[doc(hidden)]
-pub use client::Leaving;
+pub use client::handing_over::Leaving;
 pub use client::{Client, OpenDirectory};
 pub use data::allocate::Allocation;
 pub use data::holes::Seek;

@@ -115,8 +115,8 @@ pub(crate) fn charts(history: &Value) -> Vec<Chart> {
     CHARTS.into_iter().map(chart).collect()
 }
 
-/// The shortest time axis that has this many seconds, with its length and half of it in words. On an
-/// axis of the whole period, a young cluster's history would be a dot.
+/// The shortest time axis that has this many seconds, with its length and half of it in words. On
+/// an axis of the whole period, a young cluster's history would be a dot.
 fn span(seconds: f64) -> (f64, &'static str, &'static str) {
     let spans = [
         (2.0, "2 min", "1 min"),

@@ -33,7 +33,7 @@ pub async fn serve(listener: UnixListener, service: Service) -> io::Result<Infal
             let service = Arc::clone(&service);
             async move {
                 let (body, trailers) = frames(call(service, request).await);
-                // This hides the length: some clients stop at `Content-Length`, and miss the status.
+                // This hides the length, at which some clients stop and so miss the status.
                 let body = Full::new(body).map_frame(|frame| frame);
                 let mut response = Response::new(body.with_trailers(ready(Some(Ok(trailers)))));
                 let kind = HeaderValue::from_static("application/grpc");

@@ -5,8 +5,8 @@
 //! no request. Cookies are stable and rise, so dropping the answer loses nothing.
 //!
 //! A directory that this mount has made and nobody else has used is listed without the cluster. The
-//! handle then keeps all names until the listing starts again, because the group has other cookies for
-//! them.
+//! handle then keeps all names until the listing starts again, because the group has other cookies
+//! for them.
 
 use std::collections::HashMap;
 use std::sync::Arc;

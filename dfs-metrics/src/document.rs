@@ -107,9 +107,10 @@ pub(crate) fn document() -> String {
     let singles = Count::EVERY.iter().map(|count| count.single());
     let singles = singles.chain(Reading::EVERY.iter().map(|reading| reading.single()));
     let singles: Vec<_> = singles.collect();
-    let sections: [(&str, &[Role]); 5] = [
+    let sections: [(&str, &[Role]); 6] = [
         ("Every process", &[Role::Meta, Role::Storage, Role::Client, Role::Keys]),
-        ("Servers", &[Role::Meta, Role::Storage]),
+        ("All servers", &[Role::Meta, Role::Storage, Role::Keys]),
+        ("Metadata servers and storage nodes", &[Role::Meta, Role::Storage]),
         ("Metadata servers", &[Role::Meta]),
         ("Storage nodes", &[Role::Storage]),
         ("Mounts and gateways", &[Role::Client]),

@@ -1,7 +1,7 @@
 //! Compares a syncing successor's chunks with this member's, one page in each step.
 //!
-//! A step keeps the node's heartbeats waiting. If its time grew with the chain, a node with millions
-//! of chunks would lose its lease in every resync, and the next epoch would begin another.
+//! A step keeps the node's heartbeats waiting. If its time grew with the chain, a node with
+//! millions of chunks would lose its lease in every resync, and the next epoch would begin another.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

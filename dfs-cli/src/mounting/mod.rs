@@ -1,6 +1,7 @@
 //! `dfs mount` and `dfs umount`, also as the helper of mount(8).
 //! A separate process serves the mount: this program again, with `--foreground`.
 
+mod client;
 pub(crate) mod guard;
 mod helper;
 mod options;
@@ -10,30 +11,25 @@ mod serving;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use dfs_client::ClientOptions;
-use dfs_client::disk_cache::DiskCache;
-use dfs_common::{Role, UserId};
-use dfs_crypto::Keyring;
-use dfs_crypto::certificate::Credentials;
-use dfs_fuse::{Checks, MountError, MountOptions, check_mount_point, resolve_mount_point, unmount};
+use dfs_common::UserId;
+use dfs_fuse::{Checks, MountError, check_mount_point, resolve_mount_point, unmount};
 pub(crate) use dfs_net::machine::host_name;
 
+use self::client::{client_credentials, label, mount_client};
+pub(crate) use self::client::{client_options, open_cache, options_with};
 pub(crate) use self::helper::helper_arguments;
 pub(crate) use self::options::Settings;
-use crate::args::{LogArgs, MountArgs, NearArgs, TraceArgs, UmountArgs};
-use crate::config::{self, Loaded};
+use crate::args::{LogArgs, MountArgs, TraceArgs, UmountArgs};
+use crate::config;
 use crate::failure::{Code, Failure, Outcome};
 use crate::mounting::replacing::Start;
 use crate::server::metrics;
 use crate::system::daemon::{self, Log};
 use crate::system::process;
 use crate::{files, output};
-
-const CACHE_BYTES: u64 = 10 << 30;
 
 /// How long `dfs umount` waits for the mount's process to send its last changes and to end.
 const UMOUNT_WAIT: Duration = Duration::from_secs(5);
@@ -154,57 +150,6 @@ pub(crate) fn foreground_command(cluster: &Path, mount_point: &Path) -> Outcome<
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
     Ok(command)
-}
-
-/// A mount is a client, and its certificate must say so. An error here is clearer than a failed
-/// handshake.
-fn client_credentials(loaded: &Loaded) -> Outcome<Credentials> {
-    let credentials = loaded.credentials()?;
-    let bearer = credentials.name();
-    if matches!(bearer.role, Role::Client | Role::Admin) {
-        return Ok(credentials);
-    }
-    Err(Failure::new(format!(
-        "credentials in {} are {bearer}'s; reading files needs a client's, as dfs init writes them to credentials/",
-        loaded.config.credentials.display()
-    )))
-}
-
-/// Options for a client that can read the contents of files, not only their metadata. `what` is the
-/// part of its label after the host name.
-pub(crate) fn client_options(loaded: &Loaded, what: &str) -> Outcome<ClientOptions> {
-    options_with(loaded, client_credentials(loaded)?, what)
-}
-
-pub(crate) fn options_with(loaded: &Loaded, credentials: Credentials, what: &str) -> Outcome<ClientOptions> {
-    let ring = Keyring::of_member(&loaded.config);
-    let ring = ring.with_context(|| format!("keys in {}", loaded.config.credentials.display()))?;
-    let label = format!("{}:{what}", host_name());
-    Ok(ClientOptions::new(loaded.config.clone(), credentials, ring, label))
-}
-
-pub(crate) fn open_cache(near: &NearArgs) -> Outcome<Option<Arc<DiskCache>>> {
-    let open = |directory: &PathBuf| {
-        let opened = DiskCache::open(directory, near.cache_size.unwrap_or(CACHE_BYTES));
-        opened.with_context(|| format!("cache in {}", directory.display()))
-    };
-    Ok(near.cache.as_ref().map(open).transpose()?)
-}
-
-fn mount_client(loaded: &Loaded, settings: &Settings, token: Option<String>) -> Outcome<ClientOptions> {
-    let mount = &settings.kernel;
-    let mut options = client_options(loaded, &mount.mount_point.display().to_string())?;
-    // The metadata group does not show conflicts to users of the cluster.
-    options.keeps_both = !mount.read_only && mount.checks == Checks::Kernel;
-    options.token = token;
-    options.read_level = settings.read;
-    options.write_level = settings.write;
-    options.syncs_names = settings.syncs_names;
-    Ok(options)
-}
-
-fn label(options: &MountOptions) -> String {
-    format!("{}:{}", host_name(), options.mount_point.display())
 }
 
 pub(crate) fn umount(arguments: &UmountArgs) -> Outcome {

@@ -8,9 +8,10 @@ use dfs_common::{ErrorCode, Role};
 use dfs_fuse::{Checks, Handover, IfInUse, unmount};
 use tokio_util::sync::CancellationToken;
 
+use super::client::{label, mount_client, open_cache};
 use super::guard::Guard;
+use super::options::Settings;
 use super::replacing::{self, Start};
-use super::{Settings, label, mount_client, open_cache};
 use crate::args::MountArgs;
 use crate::config::Loaded;
 use crate::failure::{Code, Failure, Outcome};

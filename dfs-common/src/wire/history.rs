@@ -7,8 +7,43 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::observe::{BUCKETS_US, Interval};
 use crate::id::MetaId;
+
+/// Upper bounds of the buckets in which mounts count durations, in microseconds.
+pub const BUCKETS_US: [u32; 32] = [
+    10,
+    20,
+    30,
+    50,
+    70,
+    100,
+    200,
+    300,
+    500,
+    700,
+    1_000,
+    2_000,
+    3_000,
+    5_000,
+    7_000,
+    10_000,
+    20_000,
+    30_000,
+    50_000,
+    70_000,
+    100_000,
+    200_000,
+    300_000,
+    500_000,
+    700_000,
+    1_000_000,
+    2_000_000,
+    5_000_000,
+    10_000_000,
+    30_000_000,
+    100_000_000,
+    u32::MAX,
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Period {
@@ -53,25 +88,6 @@ pub struct Sample {
 }
 
 impl Sample {
-    #[must_use]
-    pub fn of_work(interval: &Interval) -> Self {
-        let mut sample = Self::default();
-        for outcomes in &interval.outcomes {
-            sample.failed = sample.failed.saturating_add(outcomes.failed);
-            for &(bound, count) in &outcomes.buckets {
-                // A mount may report any bound.
-                let known = BUCKETS_US[BUCKETS_US.partition_point(|&known| known < bound)];
-                let sum = sample.requests.entry(known).or_default();
-                *sum = sum.saturating_add(count);
-            }
-        }
-        for (_, tally) in &interval.activity {
-            sample.read_bytes = sample.read_bytes.saturating_add(tally.read_bytes);
-            sample.written_bytes = sample.written_bytes.saturating_add(tally.written_bytes);
-        }
-        sample
-    }
-
     #[must_use]
     pub fn count(&self) -> u64 {
         self.requests.values().fold(0, |sum, &count| sum.saturating_add(count))

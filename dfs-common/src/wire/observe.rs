@@ -7,6 +7,8 @@
 
 use serde::{Deserialize, Serialize};
 
+pub use super::history::BUCKETS_US;
+use super::history::{History, Sample};
 use crate::error::ErrorCode;
 use crate::id::{ChainId, InodeId, NodeName, SessionId, StorageId};
 use crate::time::Timestamp;
@@ -17,42 +19,6 @@ pub const SLOW_MS: u64 = 50;
 
 /// Largest encoded [`MountReport`].
 pub const REPORT_MAX_BYTES: usize = 256 << 10;
-
-/// Upper bounds of the buckets in which mounts count durations, in microseconds.
-pub const BUCKETS_US: [u32; 32] = [
-    10,
-    20,
-    30,
-    50,
-    70,
-    100,
-    200,
-    300,
-    500,
-    700,
-    1_000,
-    2_000,
-    3_000,
-    5_000,
-    7_000,
-    10_000,
-    20_000,
-    30_000,
-    50_000,
-    70_000,
-    100_000,
-    200_000,
-    300_000,
-    500_000,
-    700_000,
-    1_000_000,
-    2_000_000,
-    5_000_000,
-    10_000_000,
-    30_000_000,
-    100_000_000,
-    u32::MAX,
-];
 
 /// An empty answer means that there is no more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +59,7 @@ pub enum Answer {
         ns_per_core: u64,
     },
     Program(super::upgrade::Program),
-    History(super::history::History),
+    History(History),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -197,6 +163,27 @@ pub struct Interval {
     pub activity: Vec<(Activity, Tally)>,
     /// The mount's own requests to storage nodes.
     pub traffic: Vec<((ChainId, StorageId), Tally)>,
+}
+
+impl Interval {
+    #[must_use]
+    pub fn sample(&self) -> Sample {
+        let mut sample = Sample::default();
+        for outcomes in &self.outcomes {
+            sample.failed = sample.failed.saturating_add(outcomes.failed);
+            for &(bound, count) in &outcomes.buckets {
+                // A mount may report any bound.
+                let known = BUCKETS_US[BUCKETS_US.partition_point(|&known| known < bound)];
+                let sum = sample.requests.entry(known).or_default();
+                *sum = sum.saturating_add(count);
+            }
+        }
+        for (_, tally) in &self.activity {
+            sample.read_bytes = sample.read_bytes.saturating_add(tally.read_bytes);
+            sample.written_bytes = sample.written_bytes.saturating_add(tally.written_bytes);
+        }
+        sample
+    }
 }
 
 /// How the requests of one operation ended.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dfs_common::wire::history::{History, Period, Sample};
+use dfs_common::wire::history::{History, Period};
 use dfs_common::wire::observe::{Answer, MountReport, Question, REPORT_MAX_BYTES, Relayed};
 use dfs_common::{ErrorCode, MetaId, NodeName, Reason, Result, SessionId, codec};
 use dfs_tasks::Shelf;
@@ -65,7 +65,7 @@ impl Reports {
             // The mount's clock may be wrong.
             let is_plausible = (now_s.saturating_sub(Period::Hour.length_s())..=now_s).contains(&ended_s);
             let at_s = if is_plausible { ended_s } else { now_s };
-            self.history.add(me, at_s, &Sample::of_work(interval));
+            self.history.add(me, at_s, &interval.sample());
         }
     }
 
