@@ -66,7 +66,9 @@ assert ulla.fetch("access", token=ulla.token, command="user disable olga")[0] ==
 os.mkdir(f"{MOUNT}/shared")
 dfs(f"acl set {MOUNT}/shared user:ulla=all")
 assert "Failed" in ulla.press("access?path=/", "Set the list", path="/", entries="everyone=all")
-assert "Done" in ulla.press("access?path=/shared", "Set the list", path="/shared", entries="user:ulla=all role:watch=read")
+assert "Done" in ulla.press(
+    "access?path=/shared", "Set the list", path="/shared", entries="user:ulla=all role:watch=read"
+)
 assert "set-access" in dfs("audit search --user ulla")
 assert "grants the role watch read" in olga.fetch("access?path=/shared&user=vera")[1]
 

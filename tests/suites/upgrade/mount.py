@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import sys
 
-from cluster import DFS, LOCAL, MOUNT, ask, dfs, mount, pid, start, until, user
+from cluster import DFS, LOCAL, MOUNT, ask, dfs, mount, pid, start, user
 from writer import Writer
 
 NEW = shutil.copy(DFS, f"{LOCAL}/dfs-new")
