@@ -1,5 +1,5 @@
 //! What a repository stores. Every later release must read these types as they are encoded now;
-//! docs/FORMATS.md has the layout.
+//! docs/internals/formats.md has the layout.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Backups of snapshots in a directory or in S3, and restores (docs/BACKUP.md).
+//! Backups of snapshots in a directory or in S3, and restores (docs/guides/backup.md).
 //!
 //! A [`Repository`] is a set of sealed packs, and a manifest for each backup. A manifest refers to
 //! a whole tree, which shares with earlier ones what has not changed. It is written last, so an

@@ -143,11 +143,11 @@ fn configuration_keys_are_those_of_the_list() {
         keys("cipher_library", &toml::Value::try_from(library).unwrap(), &mut found);
     }
     dfs_interface::check("configuration key", &found);
-    let manual = include_str!("../../docs/CONFIGURATION.md");
+    let manual = include_str!("../../docs/reference/configuration.md");
     for key in found.iter().filter_map(|line| line.split(' ').next()) {
         assert!(
             manual.contains(&format!("`{key}`")),
-            "docs/CONFIGURATION.md lacks {key}"
+            "docs/reference/configuration.md lacks {key}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The forms of calls that programs for release af4d57e use (docs/UPGRADING.md).
+//! The forms of calls that programs for release af4d57e use (docs/guides/upgrading.md).
 
 use std::time::Duration;
 

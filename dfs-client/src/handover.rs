@@ -1,4 +1,4 @@
-//! What a mount passes on to the program that replaces it (docs/design/client.md).
+//! What a mount passes on to the program that replaces it (docs/internals/client.md).
 //!
 //! The session goes on, so locks and removed files stay. Everything else that the session owns is
 //! made durable or given up, and nothing cached is passed on.

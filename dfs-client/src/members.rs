@@ -1,4 +1,4 @@
-//! What a tool needs to get a certificate from the key service (docs/design/access.md).
+//! What a tool needs to get a certificate from the key service (docs/internals/access.md).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Clones: files that show the data of other files (docs/design/snapshots.md).
+//! Clones: files that show the data of other files (docs/internals/snapshots.md).
 //!
 //! A *base* is a snapshot of one file's data. A clone has a data id and a key of its own, and reads
 //! from its base the blocks that it has never written. If the base is a clone itself, the next

@@ -148,7 +148,7 @@ impl SessionId {
 /// The content of a regular file: chunks belong to it, and an inode points to it. Never reused.
 ///
 /// A file's key is bound to it, so whoever creates a file must know the id beforehand. Each session
-/// therefore has numbers of its own (docs/design/chains.md).
+/// therefore has numbers of its own (docs/internals/chains.md).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct DataId {
     /// The session that chose the number. [`SessionId::SYSTEM`]: the metadata group did.

@@ -1,4 +1,4 @@
-//! Principals, and the roles and groups that they can have (docs/design/access.md).
+//! Principals, and the roles and groups that they can have (docs/internals/access.md).
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! Snapshots of volumes: their names, the inode numbers inside them, and what storage nodes know
-//! of them (docs/design/snapshots.md).
+//! of them (docs/internals/snapshots.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,7 +1,7 @@
 //! What people look at: the web console, the screen of `dfs top`, and progress bars.
 //!
 //! Nothing here talks to a cluster. The console runs `dfs` commands, so it can do only what they
-//! can, and leaves the same audit records (docs/design/processes.md).
+//! can, and leaves the same audit records (docs/internals/processes.md).
 
 mod cells;
 mod charts;

@@ -1,4 +1,4 @@
-//! The keys of the key service above the KEKs (docs/design/access.md). The master key seals one key
+//! The keys of the key service above the KEKs (docs/internals/access.md). The master key seals one key
 //! for each volume, and that one seals the versions of the volume's KEK. All of them are random, so
 //! a key that is destroyed cannot be derived again.
 

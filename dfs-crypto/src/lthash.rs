@@ -6,7 +6,7 @@
 //! also holds against a server that has all keys. A row must not be added twice.
 //!
 //! The numbers are the AES-256-CTR key stream of the row's blake3 hash. blake3's own extended
-//! output is several times slower without AVX-512 (docs/design/metadata.md).
+//! output is several times slower without AVX-512 (docs/internals/metadata.md).
 
 use aws_lc_rs::cipher::{AES_256, EncryptingKey, EncryptionContext, UnboundCipherKey};
 

@@ -1,4 +1,4 @@
-//! How long a certificate is valid, and when it is renewed (docs/design/access.md).
+//! How long a certificate is valid, and when it is renewed (docs/internals/access.md).
 
 use std::time::Duration;
 

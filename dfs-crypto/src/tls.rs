@@ -2,7 +2,7 @@
 //! resumption.
 //!
 //! TLS does not check whether a certificate has expired, because this machine's clock may be wrong.
-//! `dfs-net` checks that with the time of the metadata group (docs/design/access.md).
+//! `dfs-net` checks that with the time of the metadata group (docs/internals/access.md).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The CSI driver, through which Kubernetes makes and mounts volumes (docs/KUBERNETES.md).
+//! The CSI driver, through which Kubernetes makes and mounts volumes (docs/guides/kubernetes.md).
 //!
 //! The driver keeps no state, and serves no mount that a pod uses. So it can be killed at any time.
 //! The controller runs `dfs` commands, and a node only binds directories of a mount that is there.

@@ -1,4 +1,4 @@
-//! Hands a mount over to another program, under the programs that use it (docs/design/client.md).
+//! Hands a mount over to another program, under the programs that use it (docs/internals/client.md).
 
 use std::fs::File;
 use std::io;

@@ -1,5 +1,5 @@
 //! Translates uids and gids between this machine and the cluster. Only a mapped host has others
-//! than the cluster (docs/design/access.md).
+//! than the cluster (docs/internals/access.md).
 //!
 //! The group holds such a host to what the users in its map may do together, and the kernel tells
 //! them apart. But the kernel lets root do everything, so this module checks what a squashed root

@@ -1,4 +1,4 @@
-//! The S3 gateway (docs/S3.md, docs/design/gateway.md).
+//! The S3 gateway (docs/guides/s3.md, docs/internals/gateway.md).
 //!
 //! [`Edge`] authenticates callers, limits their rates and keeps a session for each; other services
 //! can use it too. `http` takes connections and refuses what must not reach `s3s`, which parses

@@ -1,6 +1,6 @@
 //! The key service: a small Raft group that keeps the key-encryption keys of all volumes. It is
 //! separate from the metadata group, because whoever stores wrapped keys must not be able to unwrap
-//! them (docs/design/access.md).
+//! them (docs/internals/access.md).
 //!
 //! The replicated state (`vault`) contains only sealed keys. The master key that opens them never
 //! enters the log. Each server keeps its own copy (`masters`), wrapped by its own HSM (`wrapper`).

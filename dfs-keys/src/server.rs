@@ -33,7 +33,7 @@ use crate::service::KeyService;
 use crate::wrapper::Wrapper;
 use crate::{lost, retire, upkeep};
 
-/// Covers everything in the data directory. To change that, append an upgrade (docs/UPGRADING.md).
+/// Covers everything in the data directory. To change that, append an upgrade (docs/guides/upgrading.md).
 const FORMAT: Format<'_> = Format {
     oldest: 1,
     // 2 and 3 add commands and rows, which an older program must not meet.

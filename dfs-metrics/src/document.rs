@@ -1,4 +1,4 @@
-//! Generates docs/METRICS.md, and checks what the catalogue promises.
+//! Generates docs/reference/metrics.md, and checks what the catalogue promises.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -131,7 +131,7 @@ pub(crate) fn document() -> String {
 
 #[test]
 fn the_document_is_what_the_code_says() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/METRICS.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
     let text = document();
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(path, &text).unwrap();
@@ -139,7 +139,7 @@ fn the_document_is_what_the_code_says() {
     let known = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
         known == text,
-        "docs/METRICS.md is out of date: run this test with UPDATE_DOCS=1"
+        "docs/reference/metrics.md is out of date: run this test with UPDATE_DOCS=1"
     );
 }
 

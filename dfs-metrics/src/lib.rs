@@ -2,7 +2,7 @@
 //!
 //! Every metric is declared in `catalogue`, with its name, its unit and all values that its labels
 //! can have. So no label can grow with users, files or names, and the number of samples is known.
-//! docs/METRICS.md is generated from the same declarations.
+//! docs/reference/metrics.md is generated from the same declarations.
 //!
 //! There are three kinds of metrics:
 //!

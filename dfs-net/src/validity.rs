@@ -1,6 +1,6 @@
 //! Which certificates of the cluster's authority are still valid. Both ends of a connection refuse
 //! one with a lower issue than the required one: it is revoked, or its machine has been replaced.
-//! They refuse an expired one if they know the time of the metadata group (docs/design/access.md).
+//! They refuse an expired one if they know the time of the metadata group (docs/internals/access.md).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Decides afterwards which spans are kept (docs/design/processes.md).
+//! Decides afterwards which spans are kept (docs/internals/processes.md).
 //!
 //! Every step that ends is copied into a small ring, without an allocation. When a step fails or is
 //! slow, it is kept together with the steps of its trace that the ring still has, and with those

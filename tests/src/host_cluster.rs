@@ -57,7 +57,7 @@ impl Server {
     }
 
     /// Whether a storage node has left the marker of an I/O error of its own. Its directory must
-    /// then be emptied (docs/FORMATS.md).
+    /// then be emptied (docs/internals/formats.md).
     #[must_use]
     pub fn is_poisoned(&self) -> bool {
         let found = run(std::process::Command::new("find")

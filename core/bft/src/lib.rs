@@ -4,7 +4,7 @@
 //! [`Replica`] orders the commands that three have endorsed, in one [`Block`] for each height.
 //! Malachite's driver runs the rounds of a height, whose steps are the three phases of PBFT. This
 //! crate adds signatures, timers, the journal, catch-up and [`Evidence`]. On the other side,
-//! [`answers`] decides what a process may believe. docs/design/byzantine.md gives the reasons.
+//! [`answers`] decides what a process may believe. docs/internals/byzantine.md gives the reasons.
 
 #![deny(clippy::disallowed_types)]
 

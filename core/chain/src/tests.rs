@@ -414,7 +414,7 @@ proptest! {
 
 #[test]
 fn the_document_is_what_the_function_says() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/CHAINS.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/internals/chain-states.md");
     let text = table_markdown();
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::create_dir_all(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs")).unwrap();
@@ -423,7 +423,7 @@ fn the_document_is_what_the_function_says() {
     let document = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
         document == text,
-        "docs/CHAINS.md is out of date: run this test with UPDATE_DOCS=1"
+        "docs/internals/chain-states.md is out of date: run this test with UPDATE_DOCS=1"
     );
 }
 

@@ -63,11 +63,11 @@ pub const fn advice(code: ErrorCode) -> &'static str {
         | E::BadHandle
         | E::Overflow
         | E::TooDeep
-        | E::Cancelled => "nothing is wrong with the cluster; docs/SEMANTICS.md lists what programs may ask for",
+        | E::Cancelled => "nothing is wrong with the cluster; docs/concepts/semantics.md lists what programs may ask for",
     }
 }
 
-/// The last part of docs/HEALTH.md.
+/// The last part of docs/reference/health.md.
 pub(crate) fn document() -> String {
     let mut text =
         "\n# Errors of programs\n\n`dfs why` prints the cause of an error, and this next step.\n\n".to_owned();

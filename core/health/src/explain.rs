@@ -1,4 +1,4 @@
-//! What each code means: `dfs health explain`, and docs/HEALTH.md.
+//! What each code means: `dfs health explain`, and docs/reference/health.md.
 
 use std::fmt::Write as _;
 
@@ -336,7 +336,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "A key server has no `[node.wrapper]`, which is the default.",
             "Whoever reads that server's disk has the keys of all volumes. A destroyed key may survive in backups \
              of that disk, and in its unused blocks.",
-            "Give each key server an HSM or OpenBao (docs/KEYS.md), then run `dfs keys rotate --all`.",
+            "Give each key server an HSM or OpenBao (docs/guides/keys.md), then run `dfs keys rotate --all`.",
         ],
     ),
     entry(
@@ -559,7 +559,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     ),
 ];
 
-/// docs/HEALTH.md
+/// docs/reference/health.md
 #[must_use]
 pub fn document() -> String {
     let mut text = String::from(INTRODUCTION);

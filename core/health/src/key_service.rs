@@ -32,7 +32,7 @@ impl Findings {
                 HealthCode::KeyServiceSoft,
                 "",
                 "key servers protect the master key with a file on their own disk, not with an HSM",
-                "give each key server a [node.wrapper]; see docs/KEYS.md",
+                "give each key server a [node.wrapper]; see docs/guides/keys.md",
             );
         } else if leader.is_some_and(|report| !report.has_custodians) {
             self.add(

@@ -1,5 +1,5 @@
 //! Each code is raised by a status and cleared by a healthy one.
-#![allow(clippy::disallowed_methods, reason = "a test compares docs/HEALTH.md with the code")]
+#![allow(clippy::disallowed_methods, reason = "a test compares docs/reference/health.md with the code")]
 
 use dfs_common::wire::backup::BackupState;
 use dfs_common::wire::health::{AsideCause, Muted, StandsAside};
@@ -459,12 +459,12 @@ fn what_is_recorded_is_bounded() {
 
 #[test]
 fn the_document_is_what_the_code_says() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/HEALTH.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/health.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(path, document()).unwrap();
     }
     assert!(
         std::fs::read_to_string(path).unwrap_or_default() == document(),
-        "docs/HEALTH.md is out of date: run this test with UPDATE_DOCS=1"
+        "docs/reference/health.md is out of date: run this test with UPDATE_DOCS=1"
     );
 }

@@ -1,4 +1,4 @@
-//! Data ids: which are free, and which inode points to one (docs/design/chains.md).
+//! Data ids: which are free, and which inode points to one (docs/internals/chains.md).
 //!
 //! Invariant: no id is given out twice. A number of the group is unique like an inode number. A
 //! number of a session has an owner's row until its file is purged, and from then on the session

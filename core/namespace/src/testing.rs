@@ -53,7 +53,7 @@ impl NameHash for BadHash {
     }
 }
 
-/// The bound that docs/THREATS.md states, in rows that are read or written.
+/// The bound that docs/concepts/security.md states, in rows that are read or written.
 pub const ROWS_MAX: usize = 40_000;
 
 /// A store in memory that counts the rows that are read or written.

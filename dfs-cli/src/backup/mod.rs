@@ -1,4 +1,4 @@
-//! `dfs backup` (docs/BACKUP.md).
+//! `dfs backup` (docs/guides/backup.md).
 
 mod create;
 mod drill;

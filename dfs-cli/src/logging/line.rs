@@ -1,4 +1,4 @@
-//! A log line as a JSON object. docs/LOGS.md is printed from here.
+//! A log line as a JSON object. docs/reference/logs.md is printed from here.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -172,7 +172,7 @@ place in the code may write 30 lines at once (errors: 2,000) and one a second in
         let rows = SCHEMA.map(|(name, kind, always, meaning)| format!("| {name} | {kind} | {always} | {meaning} |\n"));
         let (text, path) = (
             INTRODUCTION.to_owned() + &rows.concat(),
-            concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/LOGS.md"),
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/logs.md"),
         );
         if std::env::var_os("UPDATE_DOCS").is_some() {
             std::fs::write(path, &text).unwrap();

@@ -1,4 +1,4 @@
-//! How a mount tells others about its recent work (docs/design/processes.md).
+//! How a mount tells others about its recent work (docs/internals/processes.md).
 
 pub(crate) mod local;
 mod reporter;

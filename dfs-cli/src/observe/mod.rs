@@ -1,5 +1,5 @@
 //! What processes remember of their recent work: `dfs why`, `dfs top`, `dfs logs` and `dfs trace`
-//! (docs/design/processes.md).
+//! (docs/internals/processes.md).
 
 pub(crate) mod console;
 mod history;

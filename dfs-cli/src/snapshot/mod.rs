@@ -1,4 +1,4 @@
-//! `dfs snapshot` and `dfs inventory` (docs/SNAPSHOTS.md).
+//! `dfs snapshot` and `dfs inventory` (docs/guides/snapshots.md).
 
 mod listing;
 mod located;

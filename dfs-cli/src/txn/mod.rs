@@ -1,4 +1,4 @@
-//! `dfs txn` (docs/TRANSACTIONS.md).
+//! `dfs txn` (docs/guides/transactions.md).
 
 mod changes;
 mod input;

@@ -1,4 +1,4 @@
-//! `dfs upgrade` (docs/UPGRADING.md).
+//! `dfs upgrade` (docs/guides/upgrading.md).
 
 mod mounts;
 mod status;

@@ -1,6 +1,6 @@
 //! Write leases on files, and what is written back before they are returned.
 //!
-//! While a write is buffered, this mount holds the file (docs/design/client.md) or has its write
+//! While a write is buffered, this mount holds the file (docs/internals/client.md) or has its write
 //! lease, so that nobody else reads or changes the file without that write. There are two
 //! exceptions. If the lease is not granted in time, plain writes continue without it. And a mount
 //! that was silent for so long that it has lost the lease checks what others have done before it

@@ -1,5 +1,5 @@
 //! Runs random programs on mounts over a cluster in memory, and checks the results against POSIX
-//! and docs/SEMANTICS.md.
+//! and docs/concepts/semantics.md.
 //!
 //! `MODEL_PROGRAMS` is the number of programs (8,000 by default), `MODEL_SEED` the seed of the
 //! first one, and `MODEL_SECONDS` ends a run early. `MODEL_SERVERS` is `old` or `new` to run on

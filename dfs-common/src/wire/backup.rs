@@ -1,4 +1,4 @@
-//! Backups of the key service (docs/KEYS.md).
+//! Backups of the key service (docs/guides/keys.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 

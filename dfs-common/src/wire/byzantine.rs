@@ -1,4 +1,4 @@
-//! What is known about servers that lie (docs/design/byzantine.md).
+//! What is known about servers that lie (docs/internals/byzantine.md).
 
 use serde::{Deserialize, Serialize};
 

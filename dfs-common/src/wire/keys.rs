@@ -1,5 +1,5 @@
 //! Messages of the key service, and what key servers ask of the metadata group
-//! (docs/design/access.md).
+//! (docs/internals/access.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! How a whole machine joins a cluster, with all its roles (docs/design/access.md).
+//! How a whole machine joins a cluster, with all its roles (docs/internals/access.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

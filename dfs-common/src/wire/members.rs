@@ -1,5 +1,5 @@
 //! How machines and people get certificates from the key service, and lose them
-//! (docs/design/access.md).
+//! (docs/internals/access.md).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -4,7 +4,7 @@
 //! A message is a bincode header (these types) and a payload of raw bytes (ciphertext and seals),
 //! so that bulk data is never copied through the codec. Messages only ever gain variants at the
 //! end, because the release before must understand the others. It answers a request that it does
-//! not know with `BadMessage`. docs/UPGRADING.md has the rules.
+//! not know with `BadMessage`. docs/guides/upgrading.md has the rules.
 
 mod access;
 mod attributes;

@@ -1,5 +1,5 @@
 //! What a process tells about its recent work: spans, log lines, and what programs did on a mount
-//! (docs/design/processes.md).
+//! (docs/internals/processes.md).
 //!
 //! Each item has a *number*: the time in nanoseconds at which its process kept it, raised where
 //! needed so that numbers never repeat. A reader continues after the last number that it has seen,
@@ -125,7 +125,7 @@ pub struct LogLine {
     pub number: u64,
     /// It is a warning or an error.
     pub is_grave: bool,
-    /// One object, as docs/LOGS.md describes it.
+    /// One object, as docs/reference/logs.md describes it.
     pub json: String,
 }
 

@@ -1,4 +1,4 @@
-//! Rolling upgrades (docs/UPGRADING.md).
+//! Rolling upgrades (docs/guides/upgrading.md).
 //!
 //! The *cluster's protocol* is a row of the replicated state. Nothing of a later protocol is
 //! stored, so every program that speaks it can take any place. Finalizing an upgrade raises it.

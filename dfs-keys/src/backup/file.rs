@@ -1,4 +1,4 @@
-//! The file of a backup (docs/FORMATS.md).
+//! The file of a backup (docs/internals/formats.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;

@@ -1,4 +1,4 @@
-//! What the service needs besides consensus in Byzantine mode (docs/design/byzantine.md).
+//! What the service needs besides consensus in Byzantine mode (docs/internals/byzantine.md).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

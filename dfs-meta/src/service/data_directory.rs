@@ -10,7 +10,7 @@ use dfs_disk::directory::{LOCK_FILE, LockedDirectory, NODE_FILE, Unusable};
 use super::error::StartError;
 
 /// Covers everything in the directory: its layout, the log's commands and the rows. To change any
-/// of that, append an upgrade (docs/UPGRADING.md).
+/// of that, append an upgrade (docs/guides/upgrading.md).
 const CURRENT: Format<'_> = Format {
     oldest: 14,
     upgrades: &[

@@ -1,7 +1,7 @@
 //! The digest of the plain rows, which is equal on all servers that have the same state.
 //!
 //! Its [`LtHash`] is a sealed row of every batch. So it reveals nothing on the disk, a start only
-//! reads it, and a compaction copies it like any other row (docs/design/metadata.md).
+//! reads it, and a compaction copies it like any other row (docs/internals/metadata.md).
 
 use dfs_crypto::LtHash;
 use dfs_namespace::store::{StoreError, keys};

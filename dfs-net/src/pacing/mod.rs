@@ -1,5 +1,5 @@
 //! Delays the requests of heavy clients while light ones use a busy server
-//! (docs/design/processes.md).
+//! (docs/internals/processes.md).
 //!
 //! A fair order of requests is not enough. A request also waits in the socket, for a processor and
 //! at other servers, and those queues stay short only if the server has time to spare. A delayed

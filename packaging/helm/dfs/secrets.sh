@@ -1,5 +1,5 @@
 #!/bin/bash
-# Prints the Secrets of a release of this chart. docs/KUBERNETES.md explains it.
+# Prints the Secrets of a release of this chart. docs/guides/kubernetes.md explains it.
 set -euo pipefail
 umask 077
 

@@ -1,4 +1,4 @@
-# docs/KUBERNETES.md explains how to use this chart.
+# docs/guides/kubernetes.md explains how to use this chart.
 
 # Build the image with `cargo xtask image`, and push it to your registry.
 image:
@@ -29,7 +29,7 @@ cluster:
     antiAffinity: required
     # How long a server may take to open its data before it is restarted.
     startupSeconds: 1800
-    # Lines for the table [node] of node.toml (docs/CONFIGURATION.md).
+    # Lines for the table [node] of node.toml (docs/reference/configuration.md).
     settings: ""
     resources:
       requests: {cpu: 500m, memory: 2Gi}

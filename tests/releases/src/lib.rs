@@ -1,5 +1,5 @@
 //! Programs written against the `dfs-client` of each release. They only have to compile, and they
-//! never change: if one stops compiling, a user's program would too (docs/UPGRADING.md).
+//! never change: if one stops compiling, a user's program would too (docs/guides/upgrading.md).
 #![allow(
     dead_code,
     deprecated,

@@ -132,7 +132,7 @@ impl World {
         if let StorageRequest::Mutate(mutate) = request
             && self.newest(mutate.chunk) > sent.newest + REMEMBERED
         {
-            // The chunk would not remember a request that arrives so late: see docs/RELIABILITY.md,
+            // The chunk would not remember a request that arrives so late: see docs/internals/testing.md,
             // "What is assumed".
             return;
         }

@@ -10,7 +10,7 @@
 //! `draw` makes the schedule of a seed, and `run` runs it. `world` holds the state of all
 //! participants, and lists the files with what they do. `invariants` checks them, and `shrink`
 //! reduces a failing schedule.
-//! See docs/RELIABILITY.md.
+//! See docs/internals/testing.md.
 #![deny(clippy::disallowed_types)]
 #![allow(
     clippy::pedantic,

@@ -73,7 +73,7 @@ class Generator:
                 call.arguments["count"] = min(call.arguments["count"], PAGE - call.arguments["at"] % PAGE)
             return call._replace(delay=round(self.random.choice([0, 0.001, 0.004]) * self.random.random(), 5))
 
-        # The kernel can take two equal renames for two names of one file (docs/LIMITS.md).
+        # The kernel can take two equal renames for two names of one file (docs/reference/limits.md).
         unlike = [call for at, call in enumerate(calls) if all(call[1:3] != other[1:3] for other in calls[:at])]
         self.rounds.append([atomic(call) for call in unlike])
 

@@ -3,7 +3,7 @@
 The model is a set of possible states. The changes of one round may take effect in any order that
 explains their results. A call that only looks may see any state on the way, byte by byte.
 
-It allows three things that a local file system does not (docs/LIMITS.md):
+It allows three things that a local file system does not (docs/reference/limits.md):
 
 - A store to a mapping reaches other mounts only with a sync, a close or the hand-over of a lock.
 - A mount that has not asked about a file since another one truncated it may use the old length in a

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures what a storage node, a mount, a file and a chunk cost, for docs/SCALE.md.
+# Measures what a storage node, a mount, a file and a chunk cost, for docs/guides/sizing.md.
 # shellcheck source-path=SCRIPTDIR disable=SC2016
 . "$(dirname "$0")/machines.sh"
 IDLE_SECONDS=15

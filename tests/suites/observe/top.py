@@ -1,5 +1,5 @@
 """Five users work on three mounts, and `dfs top` has to tell who does what. With "tmux", it is also
-used by keyboard. Then the logs of all that are checked against docs/LOGS.md."""
+used by keyboard. Then the logs of all that are checked against docs/reference/logs.md."""
 import threading
 from cluster import *
 
@@ -51,7 +51,7 @@ if "tmux" in sys.argv:
         print(shows(text))
     tmux("send-keys", "q")
 
-with open(os.path.dirname(__file__) + "/../../../docs/LOGS.md") as file:
+with open(os.path.dirname(__file__) + "/../../../docs/reference/logs.md") as file:
     rows = [[cell.strip() for cell in line.split("|")] for line in file if line.startswith("| ")]
 schema = {name: (kind, always == "yes") for _, name, kind, always, *_ in rows[1:]}
 CHECK = """(to_entries | all($schema[.key][0] == (.value | type)))

@@ -104,7 +104,7 @@ const DEGRADED: [(&str, &str); 10] = [
 ];
 
 /// These have their fields only after faults that other tests cause, and are checked there.
-/// docs/LOGS.md has the fields of `logs`, and a test compares it with real lines.
+/// docs/reference/logs.md has the fields of `logs`, and a test compares it with real lines.
 const ELSEWHERE: [&str; 7] = [
     "conflicts list",
     "conflicts show",

@@ -20,7 +20,7 @@ const BLOCK: usize = 4096;
 const HEALED_WITHIN: Duration = Duration::from_mins(1);
 
 /// Delay of every append on one node. Too short for the others to consider the node broken
-/// (docs/design/chains.md).
+/// (docs/internals/chains.md).
 const SLOW_US: u64 = 9_000;
 
 /// Delays every append of a node by `by_us` microseconds, until the tracer is dropped.
@@ -59,7 +59,7 @@ fn experiment(cluster: &mut HostCluster, write: usize, read: usize) -> String {
         tag: String::new(),
     };
     // No other member is sure to have what was acknowledged at ONE, so at that level no storage
-    // node may die; see docs/SEMANTICS.md.
+    // node may die; see docs/concepts/semantics.md.
     let victim = if write == 0 { META[read] } else { STORAGE[read] };
     let load = Load::start(&plan, cluster.log("load"));
     thread::sleep(Duration::from_secs(1));

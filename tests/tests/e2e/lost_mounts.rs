@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use dfs_tests::HostCluster;
 
-/// The 2 s of docs/SEMANTICS.md, and as much again for a busy machine.
+/// The 2 s of docs/concepts/semantics.md, and as much again for a busy machine.
 const GOES_ON_WITHIN: Duration = Duration::from_secs(4);
 
 /// Appends a synced line and one that stays in the buffer, and waits. Then prints what fsync says,

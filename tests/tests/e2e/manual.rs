@@ -1,4 +1,4 @@
-//! Runs the commands that README.md and docs/OPERATIONS.md print, in their order.
+//! Runs the commands that README.md and docs/guides/by-hand.md print, in their order.
 //!
 //! The commands of a page are the lines of its `console` blocks, or only those after `$ ` if the
 //! block has any. One shell runs them, in namespaces that give it the addresses and directories of
@@ -103,7 +103,7 @@ fn the_commands_of_the_readme_work() {
 
 #[test]
 fn the_commands_of_operations_work() {
-    follow("docs/OPERATIONS.md", 60);
+    follow("docs/guides/by-hand.md", 60);
 }
 
 #[test]

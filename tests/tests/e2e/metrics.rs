@@ -1,5 +1,5 @@
 //! Every process of a cluster exports its metrics: few, in both formats, with the labels of
-//! docs/METRICS.md, and they count what programs do.
+//! docs/reference/metrics.md, and they count what programs do.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use dfs_tests::{DevCluster, dfs, run_in};
 use serde_json::Value;
 
-const DOCUMENT: &str = include_str!("../../../docs/METRICS.md");
+const DOCUMENT: &str = include_str!("../../../docs/reference/metrics.md");
 
 const SAMPLES_MAX: usize = 250;
 

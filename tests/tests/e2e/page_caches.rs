@@ -27,7 +27,7 @@ struct Load<'a> {
 }
 
 /// The threads of one mount do not read a register while one of them writes it: the kernel shows
-/// them such a write before the mount has it (docs/SEMANTICS.md).
+/// them such a write before the mount has it (docs/concepts/semantics.md).
 fn use_registers(directory: &Path, turns: &[RwLock<()>], client: u32, load: &Load<'_>) -> Vec<Operation<u64>> {
     let open = |key| {
         let path = directory.join(format!("r{key}"));
@@ -35,7 +35,7 @@ fn use_registers(directory: &Path, turns: &[RwLock<()>], client: u32, load: &Loa
     };
     let files: Vec<File> = (0..REGISTERS).map(open).collect();
     // Beside another reader, a read may be late just after the kernel has learned the length
-    // (docs/SEMANTICS.md).
+    // (docs/concepts/semantics.md).
     for file in &files {
         file.read_exact_at(&mut [0], 0).unwrap();
     }

@@ -1,4 +1,4 @@
-//! `dfs risk` and `dfs plan`, as docs/PLANNER.md shows them and on a running cluster.
+//! `dfs risk` and `dfs plan`, as docs/guides/planner.md shows them and on a running cluster.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use serde_json::Value;
 #[test]
 fn the_document_shows_what_the_commands_print() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let document = fs::read_to_string(root.join("docs/PLANNER.md")).unwrap();
+    let document = fs::read_to_string(root.join("docs/guides/planner.md")).unwrap();
     let session = document
         .split("```")
         .find(|block| block.starts_with("console"))

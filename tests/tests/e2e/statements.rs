@@ -1,4 +1,4 @@
-//! Statements of docs/SEMANTICS.md about several mounts that no other test covers.
+//! Statements of docs/concepts/semantics.md about several mounts that no other test covers.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{ErrorKind, Read, Write};

@@ -1,5 +1,5 @@
 //! Commits a transaction: checks its guards, then takes its steps as ordinary operations, all
-//! within one command (docs/design/transactions.md).
+//! within one command (docs/internals/transactions.md).
 //!
 //! Invariant: no mount holds or caches an inode that a commit changes, not even the committing one.
 //! Only the rows show which inodes those are. So the leader rehearses the commit, recalls their

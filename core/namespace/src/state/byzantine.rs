@@ -1,4 +1,4 @@
-//! Banned servers, and conversions between Raft and Byzantine mode (docs/design/byzantine.md).
+//! Banned servers, and conversions between Raft and Byzantine mode (docs/internals/byzantine.md).
 
 use std::collections::BTreeMap;
 

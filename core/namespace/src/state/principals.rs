@@ -1,4 +1,4 @@
-//! What administrators change about principals, roles and groups (docs/design/access.md).
+//! What administrators change about principals, roles and groups (docs/internals/access.md).
 //!
 //! No name is used twice, so nobody inherits the entries that access lists have for a removed one.
 

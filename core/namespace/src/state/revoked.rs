@@ -1,4 +1,4 @@
-//! Revoked certificates (docs/design/access.md).
+//! Revoked certificates (docs/internals/access.md).
 
 use dfs_common::wire::members::{REVOKED_MAX, Revoked};
 use dfs_common::{CertificateIssue, ErrorCode, NodeName, Reason, UserId};

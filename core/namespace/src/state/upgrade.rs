@@ -1,4 +1,4 @@
-//! The cluster's protocol, which only rises (docs/UPGRADING.md).
+//! The cluster's protocol, which only rises (docs/guides/upgrading.md).
 
 use dfs_common::SessionId;
 use dfs_common::wire::Protocols;

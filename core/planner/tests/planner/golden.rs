@@ -1,4 +1,4 @@
-//! Pins the figures of the example in docs/PLANNER.md.
+//! Pins the figures of the example in docs/guides/planner.md.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use dfs_planner::{Availability, Deployment, EXAMPLE, FailureClass, Topology, k_of_n, rank};

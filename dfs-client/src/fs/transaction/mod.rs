@@ -1,4 +1,4 @@
-//! Transactions over files and names, by path (docs/TRANSACTIONS.md).
+//! Transactions over files and names, by path (docs/guides/transactions.md).
 
 mod claims;
 mod view;

@@ -10,7 +10,7 @@
 //! - `wire`: the connection from one mount to the servers: delay, loss, cut cables, a killed mount;
 //! - `program`: steps and their generator; `run`: runs a program on mounts; `shrink`: reduces a
 //!   failing program;
-//! - `model`: what POSIX and docs/SEMANTICS.md allow.
+//! - `model`: what POSIX and docs/concepts/semantics.md allow.
 
 #![allow(
     dead_code,

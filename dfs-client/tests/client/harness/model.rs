@@ -1,4 +1,4 @@
-//! What POSIX and docs/SEMANTICS.md allow a mount to return. Pure.
+//! What POSIX and docs/concepts/semantics.md allow a mount to return. Pure.
 //!
 //! A file is a list of events: writes, and cuts, which leave only zeros from a length on. Two
 //! events are ordered only where a mount could know their order. Events of one mount are in the

@@ -96,7 +96,7 @@ impl History {
         })
     }
 
-    /// Whether docs/SEMANTICS.md promises that every later call sees this change.
+    /// Whether docs/concepts/semantics.md promises that every later call sees this change.
     pub fn is_certain(&self, change: &Recorded) -> bool {
         let gave_up_lease = |other: &Recorded| {
             other.mount == change.mount && other.began <= change.ended && other.ended.ms >= other.began.ms + PATIENCE_MS

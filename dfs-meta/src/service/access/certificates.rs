@@ -1,5 +1,5 @@
 //! Revokes certificates, and tells this server's endpoint which ones are valid
-//! (docs/design/access.md).
+//! (docs/internals/access.md).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

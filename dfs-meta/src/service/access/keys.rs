@@ -1,5 +1,5 @@
 //! Requests of key servers. They know neither users nor files, so the metadata group decides who
-//! may have the keys of a volume, and replaces wrapped keys for them (docs/design/access.md).
+//! may have the keys of a volume, and replaces wrapped keys for them (docs/internals/access.md).
 
 use std::sync::Arc;
 use std::time::Duration;

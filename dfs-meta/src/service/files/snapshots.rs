@@ -1,5 +1,5 @@
 //! Makes snapshots: pauses the mounts that write, saves rows from then on, tells the storage nodes,
-//! and only then shows the snapshots (docs/design/snapshots.md).
+//! and only then shows the snapshots (docs/internals/snapshots.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -86,6 +86,6 @@ END
 #[test]
 #[ignore = "long: cargo xtask long feed"]
 fn at_length_the_queries_of_the_manual_work() {
-    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/FEED.md");
+    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/feed.md");
     script(&DevCluster::up(), &format!("MANUAL={manual}{QUERIES}"));
 }

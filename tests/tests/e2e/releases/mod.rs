@@ -1,4 +1,4 @@
-//! What a release has stored opens, whole, in this program (docs/UPGRADING.md).
+//! What a release has stored opens, whole, in this program (docs/guides/upgrading.md).
 //!
 //! `tests/releases/clusters/COMMIT` has clusters that a release wrote, and what that release said
 //! about them. They run in a network namespace, where their ports are free, and with their clock

@@ -1,4 +1,4 @@
-//! Executes the table of docs/SEMANTICS.md with system calls on two mounts, while the metadata
+//! Executes the table of docs/concepts/semantics.md with system calls on two mounts, while the metadata
 //! leader dies. Then other programs check the audit trail of all that.
 
 use std::fs;
@@ -8,7 +8,7 @@ use dfs_tests::{DevCluster, dfs, run_in};
 
 use super::{admin, text};
 
-const SEMANTICS: &str = include_str!("../../../../docs/SEMANTICS.md");
+const SEMANTICS: &str = include_str!("../../../../docs/concepts/semantics.md");
 
 /// A call on a path needs more than the table's row: the owner's exception is for open descriptors,
 /// a listing asks for attributes, and a name is looked up before it is changed. A user's mount has

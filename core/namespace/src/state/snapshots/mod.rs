@@ -1,4 +1,4 @@
-//! Snapshots of the namespace (docs/design/snapshots.md).
+//! Snapshots of the namespace (docs/internals/snapshots.md).
 //!
 //! The first change of a row after a volume's newest snapshot saves the old value, or its absence.
 //! So a snapshot has the first value that was saved for it or for a later one, and else the

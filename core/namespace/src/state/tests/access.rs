@@ -1,4 +1,4 @@
-//! Executes the table "What users may do" of docs/SEMANTICS.md, for every combination of permission
+//! Executes the table "What users may do" of docs/concepts/semantics.md, for every combination of permission
 //! bits and access lists.
 
 use dfs_common::access::{FIRST_USER, Reason};
@@ -14,7 +14,7 @@ use dfs_common::{
 use crate::command::{CommandKind, Outcome};
 use crate::testing::{Bench, ROOT, name};
 
-const SEMANTICS: &str = include_str!("../../../../../docs/SEMANTICS.md");
+const SEMANTICS: &str = include_str!("../../../../../docs/concepts/semantics.md");
 
 const UID: u32 = 5_000;
 const GID: u32 = 50;
