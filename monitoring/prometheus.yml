@@ -1,4 +1,4 @@
-# Prometheus for a dfs cluster. docs/guides/by-hand.md, "Metrics and alerts", says how to use it.
+# Prometheus for a dfs cluster. docs/guides/monitoring.md, "Metrics and alerts", says how to use it.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s

@@ -62,8 +62,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
              other, or an election is under way.",
             "Names and attributes can be neither read nor changed. Data in files that are open can be read for a \
              moment. Nothing is lost.",
-            "Start metadata servers until enough run: `dfs meta --config nodes/meta-2/node.toml`. If they run, check \
-             the network between them. RECOVERY.md says what to do if disks are lost. This code cannot be muted, \
+            "Start metadata servers until enough run: `dfs machine start` on their machines. If they run, check \
+             the network between them. If disks are lost, see `docs/guides/recovery.md`. This code cannot be muted, \
              and is not in the history, since only a leader records it.",
         ],
     ),
@@ -74,7 +74,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "Fewer than three storage nodes have ever joined.",
             "No file can have data.",
-            "Start storage nodes until three have joined: `dfs storage --config nodes/storage-3/node.toml`.",
+            "Add disks until there are three: `dfs machine add` prints a token for `dfs join TOKEN --disk DIR`.",
         ],
     ),
     entry(
@@ -128,8 +128,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "Its process has ended, its machine is down or suspended, or the network to it is cut.",
             "Its chains continue with two replicas.",
-            "Start it: `dfs storage --config nodes/storage-1/node.toml`, or in a development cluster `dfs dev \
-             start storage-1`. If it ends again, the last lines of its log say why.",
+            "Run `dfs machine start` on its machine, or `dfs dev start storage-1` in a development cluster. If it \
+             stops again, `journalctl -u dfs@storage-1` says why.",
         ],
     ),
     entry(
@@ -160,7 +160,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "Its process has ended, its machine is down, or the network to it is cut.",
             "The others continue. If another one fails, the cluster stops until one of the two is back.",
-            "Start it: `dfs meta --config nodes/meta-3/node.toml`. To replace its machine: `dfs meta replace`.",
+            "Run `dfs machine start` on its machine. If it stops again, `journalctl -u dfs@meta-3` says why. If \
+             the machine is lost: `dfs machine replace NAME`.",
         ],
     ),
     entry(
@@ -190,11 +191,11 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     entry(
         HealthCode::DataDamaged,
         Health::Degraded,
-        "Stored data is damaged and being mended",
+        "Stored data is damaged and being repaired",
         [
-            "A disk returned something else than was written. Checksums reveal that.",
+            "A disk returned different data from what was written. Checksums reveal that.",
             "None for users: damaged blocks are never served, and are copied from another replica.",
-            "Wait until they are mended. `dfs scrub errors` lists them. If one disk does that often, replace it.",
+            "Wait until they are repaired. `dfs scrub errors` lists them. If one disk does that often, replace it.",
         ],
     ),
     entry(
@@ -204,7 +205,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "The files of the cluster, or of other programs on that disk, have filled it.",
             "Writes to its chains fail with `ENOSPC`, as on every full disk. Reading and removing still work.",
-            "Remove files, empty the trash (`dfs trash list`), or add a storage node (`dfs node add`).",
+            "Remove files, empty the trash (`dfs trash empty`), or add disks (`dfs machine add`).",
         ],
     ),
     entry(
@@ -214,7 +215,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "Other programs have filled it, or the file system has more names than the disk has room for.",
             "When it is full and this server leads, nothing new can be created. Reading and removing still work.",
-            "Make room on that disk. No restart is needed.",
+            "Make room on the disk that holds `/var/lib/dfs`. No restart is needed.",
         ],
     ),
     entry(
@@ -224,8 +225,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "A limit of file descriptors or memory is too low, or the data directory has other permissions.",
             "Operations on that node fail and are repeated. Its data is not affected.",
-            "Raise the limit (`ulimit -n`, `prlimit`, or `LimitNOFILE` in its systemd unit), and restart the node \
-             if it has ended.",
+            "Raise the limit, such as `LimitNOFILE`, with `systemctl edit dfs@storage-1`, and restart that unit. \
+             The data directory must belong to the account `dfs`.",
         ],
     ),
     entry(
@@ -277,7 +278,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "`dfs meta move` or `dfs keys move` gave the server another address after this process was started.",
             "None now. If all addresses in that file are old, the process does not find the cluster at its next \
              start.",
-            "Change the address in its `node.toml` or `cluster.toml`.",
+            "Change the address in `/var/lib/dfs/NAME/node.toml` or `/etc/dfs/cluster.toml` on that machine.",
         ],
     ),
     entry(
@@ -300,8 +301,9 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
              them can open the master key.",
             "Mounts go on with the keys that they have. A new mount, and the first use of another volume, wait \
              and then fail.",
-            "Run `dfs keys status`. Start the key servers. If all wrappers are lost, two custodians run `dfs keys \
-             custodians recover`. If all servers are lost: `dfs keys restore`.",
+            "Run `dfs keys status`. Start the key servers with `dfs machine start` on their machines. If all \
+             wrappers are lost, two custodians run `dfs keys custodians recover`. If all servers are lost, use \
+             `dfs keys restore` as `docs/guides/keys.md` describes.",
         ],
     ),
     entry(
@@ -313,8 +315,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
              servers do not reach it at the address that they know.",
             "Nothing, while two of three run. Keys that are destroyed meanwhile stay on its disk until it is \
              back.",
-            "Start it with `dfs keys --config nodes/keys-N/node.toml`. For another address: `dfs keys move`. For \
-             another machine: `dfs keys replace`.",
+            "Run `dfs machine start` on its machine, and read `journalctl -u dfs@keys-2`. If its address has \
+             changed: `dfs keys move`. If the machine is lost: `dfs machine replace NAME`.",
         ],
     ),
     entry(
@@ -325,7 +327,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "The token is missing, the PIN is wrong, or OpenBao is sealed or unreachable.",
             "The server gets the master key from the others, and cannot open it alone after a restart. With two \
              such servers, no key can be destroyed.",
-            "Repair the wrapper, or give the server an empty one. It tries again every five seconds.",
+            "Repair the wrapper, or give the server an empty one. It tries again automatically.",
         ],
     ),
     entry(
@@ -406,9 +408,10 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "Its certificate has expired, is revoked or is of another authority, another machine has taken its \
              place, or it runs a version of dfs that does not fit. `dfs health detail` says which.",
-            "Those of a server that is down. Its data is intact.",
-            "Give it a new certificate (`dfs join`, or `dfs credentials renew`) or the right version, and start \
-             it again. Do not give up its data.",
+            "The same as if the server were down. Its data is intact.",
+            "Install the right version, or get a new certificate: `dfs node token 4=HOST:PORT`, and on the node's \
+             machine `dfs join TOKEN /var/lib/dfs/storage-4`. Then run `systemctl restart dfs@storage-4`. Do not \
+             give up its data.",
         ],
     ),
     entry(
@@ -460,7 +463,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         "No server of a machine answers",
         [
             "It has lost power or its network, or it is restarting.",
-            "Those of its servers. Its chains move after ten minutes if another machine can take them without \
+            "All its servers are down. Its chains move after ten minutes if another machine can take them without \
              getting two copies.",
             "Start it. If it is lost, run `dfs machine replace NAME`, and the join that it prints on a new machine.",
         ],
@@ -534,7 +537,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "Its process was killed, its machine is down, or it cannot reach the metadata leader.",
             "Its S3 clients get errors, unless a load balancer sends them to another gateway.",
-            "Start it again, or read its log. A gateway that stays away is forgotten after ten minutes.",
+            "Run `systemctl start dfs-gateway`, or read `journalctl -u dfs-gateway`. A gateway that stays away \
+             is forgotten after ten minutes.",
         ],
     ),
     entry(
@@ -544,7 +548,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         [
             "In Byzantine mode, it has signed two proposals or votes for one step. Somebody has its key, two processes run with its credentials, or its data directory was put back to an older copy.",
             "The others ignore it. All three of them are needed now, so the group tolerates no further fault.",
-            "Look at the proof with `dfs meta evidence`. Stop the machine, find the cause, and give its place to another with `dfs meta replace`.",
+            "Look at the proof with `dfs meta evidence`. Stop the machine, find the cause, and give its place to another with `dfs machine replace NAME`.",
         ],
     ),
     entry(
@@ -596,6 +600,9 @@ and `ok` if it only needs attention in time.
 While a code is muted (`dfs health mute CODE --for 4h`), its findings change neither the exit code
 nor the health of the cluster. They are still shown. `dfs events --since 1h` lists when each finding
 was raised and cleared.
+
+The remedies use the paths and systemd units of `dfs bootstrap`, with example names for servers.
+[Recovery](../guides/recovery.md) has the longer procedures.
 
 A finding stays until a report disproves it. While its server is down, or has not reported to a new
 metadata leader, its text ends in \"(as last reported)\".

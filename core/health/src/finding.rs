@@ -42,7 +42,7 @@ impl Finding {
     #[must_use]
     pub fn no_leader() -> Self {
         let remedy = "start metadata servers until two of three (in Byzantine mode, three of four) run and reach \
-                      each other: dfs machine start, or dfs meta --config nodes/meta-N/node.toml";
+                      each other: dfs machine start on their machines; for the log: journalctl -u dfs@meta-N";
         let detail = "the metadata servers have no leader";
         Self::new(HealthCode::NoLeader, "", detail.to_owned(), remedy.to_owned())
     }

@@ -45,7 +45,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
             HealthCode::NoChains,
             "",
             "no chains yet: too few storage nodes have joined",
-            "start storage nodes until three have joined: dfs join, or dfs storage --config nodes/storage-N/node.toml",
+            "add disks until three storage nodes have joined: dfs machine add, then dfs join TOKEN --disk DIR",
         );
     }
     for chain in status.routing.chains.values() {
@@ -100,7 +100,7 @@ impl Findings {
                 HealthCode::MetaBanned,
                 &name,
                 format!("{name} has signed two statements that contradict each other, and is banned"),
-                format!("see the proof: dfs meta evidence; then: dfs meta replace DIR {name} HOST:PORT"),
+                format!("see the proof: dfs meta evidence; then, for the machine of {name}: dfs machine replace"),
             );
         }
         for report in &status.outvoted {
@@ -169,7 +169,7 @@ impl Findings {
                 HealthCode::MetaDown,
                 &name,
                 format!("{name} ({}) does not answer{or}", server.address),
-                format!("start it, or read its log: dfs machine start, or dfs meta --config nodes/{name}/node.toml"),
+                format!("on its machine: dfs machine start; for its log: journalctl -u dfs@{name}"),
             );
         }
         if let Some(room) = server.room {
@@ -252,7 +252,7 @@ impl Findings {
                 HealthCode::NodeDown,
                 name,
                 format!("{name} ({}) does not answer", node.address),
-                format!("start it, or read its log: dfs machine start, or dfs storage --config nodes/{name}/node.toml"),
+                format!("on its machine: dfs machine start; for its log: journalctl -u dfs@{name}"),
             );
         }
     }
@@ -276,7 +276,7 @@ impl Findings {
                     readable_size(node.used_bytes),
                     readable_size(node.total_bytes)
                 ),
-                "remove files, or add a storage node: dfs node add",
+                "remove files, or add disks: dfs machine add",
             );
         }
         if node.damage.lost > 0 {
@@ -293,7 +293,7 @@ impl Findings {
                 HealthCode::DataDamaged,
                 name,
                 format!("{name}: {open} chunks or stores are damaged and being mended"),
-                "wait until they are mended; list them: dfs scrub errors",
+                "wait until they are repaired; list them: dfs scrub errors",
             );
         }
     }
@@ -384,7 +384,7 @@ impl Findings {
                 HealthCode::GatewayDown,
                 &name,
                 format!("{name} does not report"),
-                "start it, or read its log: dfs gateway",
+                "start it, or read its log: journalctl -u dfs-gateway",
             );
         }
         for keeper in &status.keepers {

@@ -23,7 +23,7 @@ impl Findings {
                     HealthCode::KeyServerDown,
                     &name.to_string(),
                     format!("{name} is down"),
-                    format!("start it: dfs machine start, or dfs keys --config nodes/{name}/node.toml"),
+                    format!("on its machine: dfs machine start; for its log: journalctl -u dfs@{name}"),
                 ),
             }
         }
@@ -157,7 +157,7 @@ fn why_unavailable(status: &ClusterStatus) -> (String, &'static str) {
         let remedy = "repair a wrapper, or run: dfs keys custodians recover";
         ("none can open the master key".to_owned(), remedy)
     } else if running.iter().all(|report| report.is_behind) {
-        let remedy = "start the key server that is down; if it is lost: dfs keys replace";
+        let remedy = "start the key server that is down; if it is lost: dfs machine replace NAME";
         ("those that run lack changes that the group has made".to_owned(), remedy)
     } else {
         (

@@ -1,8 +1,9 @@
-//! Runs the commands that README.md and docs/guides/by-hand.md print, in their order.
+//! Runs the commands that README.md and pages of the book print, in their order.
 //!
 //! The commands of a page are the lines of its `console` blocks, or only those after `$ ` if the
 //! block has any. One shell runs them, in namespaces that give it the addresses and directories of
 //! the examples. Each must succeed, unless its comment says `exit code N` or `until Ctrl-C`.
+//! Examples that cannot run here are in `sh` blocks.
 
 use std::fmt::Write;
 use std::fs;
@@ -69,9 +70,11 @@ fn script(commands: &[String]) -> String {
     script
 }
 
-fn follow(page: &str, at_least: usize) {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(page)).unwrap();
-    let commands = commands(&page);
+/// Each page continues with the cluster that the pages before it have left.
+fn follow(pages: &[&str], at_least: usize) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let texts = pages.iter().map(|page| fs::read_to_string(root.join(page)).unwrap());
+    let commands: Vec<String> = texts.flat_map(|text| commands(&text)).collect();
     assert!(commands.len() >= at_least, "{commands:#?}");
     let scratch = TempDir::with_prefix_in("dfs-test-", "/var/tmp").unwrap();
     fs::write(scratch.path().join("script"), script(&commands)).unwrap();
@@ -98,12 +101,25 @@ fn follow(page: &str, at_least: usize) {
 
 #[test]
 fn the_commands_of_the_readme_work() {
-    follow("README.md", 15);
+    follow(&["README.md"], 15);
 }
 
 #[test]
 fn the_commands_of_operations_work() {
-    follow("docs/guides/by-hand.md", 60);
+    let pages = [
+        "docs/guides/by-hand.md",
+        "docs/guides/users.md",
+        "docs/guides/volumes.md",
+        "docs/guides/monitoring.md",
+        "docs/guides/audit.md",
+        "docs/guides/mounting.md",
+    ];
+    follow(&pages, 90);
+}
+
+#[test]
+fn the_commands_of_getting_started_work() {
+    follow(&["docs/start/one-machine.md", "docs/start/first-user.md"], 20);
 }
 
 #[test]
