@@ -33,7 +33,8 @@ fn example_nodes_are_ranked_by_risk() {
 
 #[test]
 fn the_other_load_of_core2_gives_the_other_risk() {
-    let topology: Topology = toml::from_str(EXAMPLE).unwrap();
+    let text = EXAMPLE.replace("cpu_load = 0.57", "cpu_load = 0.57\nother_cpu_load = 0.58");
+    let topology: Topology = toml::from_str(&text).unwrap();
     let at = topology.nodes().iter().position(|node| node.name == "Core2").unwrap();
     let mut core2 = topology.subjects().swap_remove(at);
     core2.cpu_load = topology.nodes()[at].other_cpu_load.unwrap();
