@@ -182,7 +182,7 @@ groups:
           severity: ticket
         annotations:
           summary: "The disk of {{ $labels.node }} is nearly full"
-          description: "Next: add a storage node (dfs node add), remove files, or free space of other programs."
+          description: "Next: add a machine (dfs machine add), remove files, or free space of other programs."
       - alert: DfsDiskFull
         expr: >-
           dfs_storage_disk_used_bytes / dfs_storage_disk_size_bytes > 0.95

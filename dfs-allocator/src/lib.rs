@@ -1,5 +1,5 @@
 //! The allocator of the `dfs` program. Its entry points are compiled in the crate that declares it,
-//! and dfs-cli is not optimised.
+//! and the gate does not optimise dfs-cli.
 
 /// Requests allocate many small and a few large buffers on one thread and free them on another.
 /// This allocator takes half the time of the system's for that.

@@ -41,6 +41,8 @@ mod planner;
 mod principals;
 mod profile;
 mod program;
+#[cfg(test)]
+mod reference;
 mod server;
 mod sla;
 mod snapshot;

@@ -38,6 +38,7 @@ use dfs_common::{
     RoutingTable, RoutingVersion, SessionId, StorageId, ValidName,
 };
 use dfs_crypto::certificate::Credentials;
+use dfs_net::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -159,17 +160,19 @@ impl AdminClient {
 
     /// Sends the group a command that only an administrator may give. `patience` is additional time
     /// for commands that take the group longer.
-    async fn have_done(
-        &self,
-        request: &MetaRequest,
+    fn have_done<'a>(
+        &'a self,
+        request: &'a MetaRequest,
         patience: Duration,
-        what: &(dyn Fn() -> String + Sync),
-    ) -> Result<()> {
-        let deadline = Instant::now() + self.deadline;
-        match self.leader.ask(request, deadline, patience, what).await? {
-            MetaResponse::Administered => Ok(()),
-            _ => Err(mismatch("metadata server")),
-        }
+        what: &'a (dyn Fn() -> String + Sync),
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.deadline;
+            match self.leader.ask(request, deadline, patience, what).await? {
+                MetaResponse::Administered => Ok(()),
+                _ => Err(mismatch("metadata server")),
+            }
+        })
     }
 
     /// Applies an administrative action to a storage node.
@@ -316,36 +319,39 @@ impl AdminClient {
     /// may be repeated, and one handshake that is lost, or late on a busy machine, does not prove
     /// that the node is down. After such a failure the node gets one attempt per request, so that a
     /// long comparison does not wait for it at every chunk.
-    pub(crate) async fn storage_data(
-        &self,
-        table: &RoutingTable,
+    pub(crate) fn storage_data<'a>(
+        &'a self,
+        table: &'a RoutingTable,
         node: StorageId,
-        request: &StorageRequest,
-    ) -> Result<(StorageResponse, Bytes)> {
-        let info = table.nodes.get(&node).ok_or(Reason::NoNode(node))?;
-        let deadline = Instant::now() + self.deadline;
-        loop {
-            let remaining = deadline.saturating_duration_since(Instant::now());
-            let answer = self
-                .network
-                .storage((node, info.address), Lane::Control, request, &[], remaining)
-                .await;
-            match answer {
-                Err(error) if error.code == ErrorCode::Unreachable => {
-                    let again = info.alive && Instant::now() + RETRY < deadline && !self.silent.lock().contains(&node);
-                    if !again {
-                        self.silent.lock().insert(node);
-                        // The error names the node already.
-                        return Err(error);
+        request: &'a StorageRequest,
+    ) -> BoxFuture<'a, Result<(StorageResponse, Bytes)>> {
+        Box::pin(async move {
+            let info = table.nodes.get(&node).ok_or(Reason::NoNode(node))?;
+            let deadline = Instant::now() + self.deadline;
+            loop {
+                let remaining = deadline.saturating_duration_since(Instant::now());
+                let answer = self
+                    .network
+                    .storage((node, info.address), Lane::Control, request, &[], remaining)
+                    .await;
+                match answer {
+                    Err(error) if error.code == ErrorCode::Unreachable => {
+                        let again =
+                            info.alive && Instant::now() + RETRY < deadline && !self.silent.lock().contains(&node);
+                        if !again {
+                            self.silent.lock().insert(node);
+                            // The error names the node already.
+                            return Err(error);
+                        }
+                        tokio::time::sleep(RETRY).await;
                     }
-                    tokio::time::sleep(RETRY).await;
-                }
-                answer => {
-                    self.silent.lock().remove(&node);
-                    return answer.map_err(|error| error.context(format_args!("storage-{node}")));
+                    answer => {
+                        self.silent.lock().remove(&node);
+                        return answer.map_err(|error| error.context(format_args!("storage-{node}")));
+                    }
                 }
             }
-        }
+        })
     }
 
     pub async fn node_status(&self, node: StorageId) -> Result<NodeStatus> {

@@ -32,6 +32,7 @@ use dfs_common::{
 };
 use dfs_crypto::Signer;
 use dfs_file::seen::Seen;
+use dfs_net::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
@@ -349,20 +350,24 @@ impl Chunks {
         }
     }
 
-    async fn read_from(
-        &self,
+    fn read_from<'a>(
+        &'a self,
         target: Target,
         level: Level,
         read: ReadRequest,
-        avoid: &[StorageId],
+        avoid: &'a [StorageId],
         deadline: Instant,
-    ) -> Result<Found> {
-        let found = match &self.distrust {
-            Some(distrust) => Box::pin(self.read_confirmed(distrust, (target, level, read), avoid, deadline)).await?,
-            None => self.read_once(target, level, read, avoid, deadline).await?,
-        };
-        self.seen.lock().note(read.chunk, found.version);
-        Ok(found)
+    ) -> BoxFuture<'a, Result<Found>> {
+        Box::pin(async move {
+            let found = match &self.distrust {
+                Some(distrust) => {
+                    Box::pin(self.read_confirmed(distrust, (target, level, read), avoid, deadline)).await?
+                }
+                None => self.read_once(target, level, read, avoid, deadline).await?,
+            };
+            self.seen.lock().note(read.chunk, found.version);
+            Ok(found)
+        })
     }
 
     async fn read_once(

@@ -91,7 +91,7 @@ impl std::fmt::Debug for Client {
 
 /// Runs `work` to its end even if the caller goes away.
 pub(crate) async fn detached<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
-    match inline::start(trace::follow(work)) {
+    match inline::start(dfs_tasks::erased(trace::follow(work))) {
         Started::Done(outcome) => outcome?,
         Started::Waiting(task) => task.await?,
     }

@@ -193,7 +193,9 @@ async fn begin_resumed(session: &Arc<Session>, state: &SessionState, deadline: I
     }
     // Programs wait for this mount, so keys that it cannot get must not stop it.
     let session = Arc::clone(session);
-    tokio::spawn(async move { session.is_of_user() || session.prepare_keys(InodeId::ROOT, deadline).await.is_ok() });
+    dfs_tasks::spawn(
+        async move { session.is_of_user() || session.prepare_keys(InodeId::ROOT, deadline).await.is_ok() },
+    );
     Ok(())
 }
 
@@ -243,7 +245,7 @@ async fn tend(mount: Arc<Mount>, stop: CancellationToken) {
             returned = Instant::now();
             mount.return_idle_leases();
             let mount = Arc::clone(&mount);
-            tokio::spawn(async move { mount.return_allowances().await });
+            dfs_tasks::spawn(async move { mount.return_allowances().await });
         }
         let pause_ms = if mount.is_idle() { TEND_IDLE_MS } else { TEND_MS };
         let pause = tokio::time::sleep(Duration::from_millis(pause_ms));

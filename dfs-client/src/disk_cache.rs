@@ -135,7 +135,7 @@ impl DiskCache {
     pub(crate) async fn get(self: &Arc<Self>, id: PieceId) -> Option<Piece> {
         self.index.lock().sizes.get(&id)?;
         let path = self.path(id);
-        let mut bytes = Bytes::from(tokio::task::spawn_blocking(move || fs::read(path)).await.ok()?.ok()?);
+        let mut bytes = Bytes::from(dfs_tasks::spawn_blocking(move || fs::read(path)).await.ok()?.ok()?);
         let (length, rest) = bytes.split_first_chunk()?;
         let (hash, rest) = rest.split_first_chunk::<32>()?;
         // Blocks are authenticated, but which of them are holes is not.
@@ -150,7 +150,7 @@ impl DiskCache {
     /// A full or broken disk only makes the cache useless.
     pub(crate) async fn put(self: &Arc<Self>, id: PieceId, piece: Piece) {
         let cache = Arc::clone(self);
-        let _ = tokio::task::spawn_blocking(move || {
+        let _ = dfs_tasks::spawn_blocking(move || {
             let temporary = cache
                 .directory
                 .join(format!("{TEMPORARY}{}", cache.numbers.fetch_add(1, Ordering::Relaxed)));

@@ -90,7 +90,7 @@ impl Mount {
         let run = self.programs.lock().end(inode);
         if let Some(run) = run {
             let mount = Arc::clone(self);
-            tokio::spawn(async move {
+            dfs_tasks::spawn(async move {
                 mount.report_program(inode, run).await;
                 mount.programs.lock().ended(inode);
             });
@@ -104,7 +104,7 @@ impl Mount {
             return;
         }
         let mount = Arc::clone(self);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             for (inode, run) in all {
                 mount.report_program(inode, run).await;
                 if !mount.programs.lock().runs(inode, run) {

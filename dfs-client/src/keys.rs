@@ -20,6 +20,7 @@ use dfs_common::{
 };
 use dfs_crypto::block::BlockCipher;
 use dfs_crypto::{Keks, KeyBinding, Keyring, Recipient};
+use dfs_net::BoxFuture;
 use dfs_net::GroupLeader;
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -301,29 +302,31 @@ impl Keys {
         Ok(turn.ok().and_then(Result::ok).ok_or(Reason::Waiting)?)
     }
 
-    async fn fetch(
-        &self,
-        _turn: &SemaphorePermit<'_>,
+    fn fetch<'a>(
+        &'a self,
+        _turn: &'a SemaphorePermit<'a>,
         claim: KeyClaim,
         purpose: KeyUse,
         deadline: Instant,
-    ) -> Result<()> {
-        let service = self.service.as_ref().ok_or(Reason::NotConfigured)?;
-        let (recipient, volume) = (Recipient::generate()?, claim.volume);
-        let (to, revision) = (recipient.public_key(), self.known.lock().announced);
-        let answer = Box::pin(service.ask(&KeyRequest::Fetch { claim, purpose, to }, deadline)).await;
-        let answer = answer.map_err(|error| error.context(format_args!("the keys of volume {volume}")))?;
-        let KeyResponse::Keks(answer) = answer else {
-            return Err(Reason::Mismatch.into());
-        };
-        let fetched = Fetched {
-            claim,
-            current_until: Instant::now() + Duration::from_secs(answer.current_for_s.into()),
-            is_due: false,
-            revision,
-        };
-        self.set(volume, Keks::receive(&recipient, volume, &answer.keks)?, Some(fetched));
-        Ok(())
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let service = self.service.as_ref().ok_or(Reason::NotConfigured)?;
+            let (recipient, volume) = (Recipient::generate()?, claim.volume);
+            let (to, revision) = (recipient.public_key(), self.known.lock().announced);
+            let answer = Box::pin(service.ask(&KeyRequest::Fetch { claim, purpose, to }, deadline)).await;
+            let answer = answer.map_err(|error| error.context(format_args!("the keys of volume {volume}")))?;
+            let KeyResponse::Keks(answer) = answer else {
+                return Err(Reason::Mismatch.into());
+            };
+            let fetched = Fetched {
+                claim,
+                current_until: Instant::now() + Duration::from_secs(answer.current_for_s.into()),
+                is_due: false,
+                revision,
+            };
+            self.set(volume, Keks::receive(&recipient, volume, &answer.keks)?, Some(fetched));
+            Ok(())
+        })
     }
 
     fn set(&self, volume: VolumeId, keks: Keks, fetched: Option<Fetched>) {

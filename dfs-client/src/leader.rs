@@ -137,29 +137,33 @@ impl Leader {
 
     /// Sends a request until the leader answers it. `patience` is added to every attempt, for
     /// requests that wait at the server.
-    pub(crate) async fn ask(
-        &self,
-        request: &MetaRequest,
+    pub(crate) fn ask<'a>(
+        &'a self,
+        request: &'a MetaRequest,
         deadline: Instant,
         patience: Duration,
-        what: &(dyn Fn() -> String + Sync),
-    ) -> Result<MetaResponse> {
-        match self
-            .ask_noting_repeats(request, deadline, patience, what)
-            .await?
-            .response
-        {
-            MetaResponse::Failed(error) => Err(error),
-            response => Ok(response),
-        }
+        what: &'a (dyn Fn() -> String + Sync),
+    ) -> BoxFuture<'a, Result<MetaResponse>> {
+        Box::pin(async move {
+            match self
+                .ask_noting_repeats(request, deadline, patience, what)
+                .await?
+                .response
+            {
+                MetaResponse::Failed(error) => Err(error),
+                response => Ok(response),
+            }
+        })
     }
 
-    pub(crate) async fn status(&self, deadline: Instant) -> Result<ClusterStatus> {
-        let what = || "status of the cluster".to_owned();
-        match self.ask(&MetaRequest::Status, deadline, Duration::ZERO, &what).await? {
-            MetaResponse::Status(status) => Ok(*status),
-            _ => Err(mismatch()),
-        }
+    pub(crate) fn status(&self, deadline: Instant) -> BoxFuture<'_, Result<ClusterStatus>> {
+        Box::pin(async move {
+            let what = || "status of the cluster".to_owned();
+            match self.ask(&MetaRequest::Status, deadline, Duration::ZERO, &what).await? {
+                MetaResponse::Status(status) => Ok(*status),
+                _ => Err(mismatch()),
+            }
+        })
     }
 
     /// Like [`Leader::ask`], but tells whether an earlier attempt went unanswered. A final refusal

@@ -20,6 +20,7 @@ use dfs_common::{
     Error, ErrorCode, FileLock, InodeId, LockFamily, LockKind, LockOwner, LockRange, LockRefusal, LockTable, Result,
     RetryClass,
 };
+use dfs_net::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::leader::unexpected;
@@ -198,7 +199,7 @@ impl Mount {
         drop(known);
         let (mount, file, locks) = (Arc::clone(self), Arc::clone(file), Arc::clone(locks));
         let used = self.using(&file);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             let _used = used;
             while mount.check_session(&file).is_ok() {
                 let exchange = locks.exchange.lock().await;
@@ -239,7 +240,7 @@ impl Mount {
         let (mount, file) = (Arc::clone(self), Arc::clone(file));
         // Keeps the file open, since the caller may be about to close it.
         let used = self.using(&file);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             let _used = used;
             while mount.check_session(&file).is_ok() && mount.unlock(&file, owner, LockRange::WHOLE).await.is_err() {
                 tokio::time::sleep(PAUSE).await;
@@ -363,40 +364,50 @@ impl Mount {
 
     /// Sends what was written under a lock before the lock is released, so that the next owner sees
     /// it, on whichever mount.
-    async fn write_back(self: &Arc<Self>, inode: InodeId, locks: &FileLocks) {
-        let holders = {
-            let mut known = locks.known.lock();
-            let mut holders = std::mem::take(&mut known.earlier);
-            known.table.iter().for_each(|lock| holders.add(lock));
-            holders
-        };
-        // Not only the owner of an exclusive lock may have mapped the file, but also its children.
-        let locked = holders.any_exclusive.then_some(inode);
-        if let Some(pages) = self.pages.get() {
-            pages
-                .publish_stores(self, locked, holders.processes.into_iter().collect())
-                .await;
-        }
-        let Some(file) = self.open_file(inode) else { return };
-        if let Err(error) = self.flush(&file, self.deadline()).await {
-            // The next fsync or close returns the error to the writer.
-            tracing::warn!(
-                inode = file.inode.0,
-                "what was written under a lock could not be sent before the lock was given up: {error}"
-            );
-        }
+    fn write_back<'a>(self: &'a Arc<Self>, inode: InodeId, locks: &'a FileLocks) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let holders = {
+                let mut known = locks.known.lock();
+                let mut holders = std::mem::take(&mut known.earlier);
+                known.table.iter().for_each(|lock| holders.add(lock));
+                holders
+            };
+            // Not only the owner of an exclusive lock may have mapped the file, but also its
+            // children.
+            let locked = holders.any_exclusive.then_some(inode);
+            if let Some(pages) = self.pages.get() {
+                pages
+                    .publish_stores(self, locked, holders.processes.into_iter().collect())
+                    .await;
+            }
+            let Some(file) = self.open_file(inode) else { return };
+            if let Err(error) = self.flush(&file, self.deadline()).await {
+                // The next fsync or close returns the error to the writer.
+                tracing::warn!(
+                    inode = file.inode.0,
+                    "what was written under a lock could not be sent before the lock was given up: {error}"
+                );
+            }
+        })
     }
 
     /// Sends a change of locks to the group. The answer may delegate the decision to this mount.
-    async fn change_locks(&self, file: &FileState, locks: &FileLocks, op: NamespaceOp) -> Result<()> {
-        let changed = self.session.change_in(file.session, op, self.deadline()).await?;
-        let NamespaceChange::Locked { delegated } = changed else {
-            return Err(unexpected("a change of locks"));
-        };
-        if delegated {
-            locks.known.lock().decider = Decider::Mount;
-            self.locks.decides.notify_one();
-        }
-        Ok(())
+    fn change_locks<'a>(
+        &'a self,
+        file: &'a FileState,
+        locks: &'a FileLocks,
+        op: NamespaceOp,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let changed = self.session.change_in(file.session, op, self.deadline()).await?;
+            let NamespaceChange::Locked { delegated } = changed else {
+                return Err(unexpected("a change of locks"));
+            };
+            if delegated {
+                locks.known.lock().decider = Decider::Mount;
+                self.locks.decides.notify_one();
+            }
+            Ok(())
+        })
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use dfs_common::config::ClusterConfig;
 use dfs_common::wire::machines::ServerAddresses;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{ErrorCode, Result, Role};
+use dfs_common::{Error, ErrorCode, Result, Role};
 use dfs_crypto::Credentials;
-use dfs_net::GroupLeader;
+use dfs_net::{BoxFuture, Endpoint, GroupLeader};
 pub use dfs_net::{NetError, ask_as_guest, check_expiry};
 use tokio::time::Instant;
 
@@ -17,33 +17,61 @@ const DEADLINE: Duration = Duration::from_secs(5);
 
 /// The metadata and key servers that have moved, and where they are now.
 pub async fn moved_servers(config: &ClusterConfig, credentials: &Credentials) -> Result<ServerAddresses> {
-    match ask_once(config, credentials, MetaRequest::MovedServers).await? {
-        MetaResponse::MovedServers(moved) => Ok(moved),
-        _ => Err(ErrorCode::BadMessage.into()),
+    match membership(config, credentials).await? {
+        Membership::Current(moved) => Ok(moved),
+        Membership::Ended(refusal) => Err(refusal),
+    }
+}
+
+/// Whether a certificate still belongs to the cluster.
+#[doc(hidden)]
+#[derive(Debug)]
+pub enum Membership {
+    /// With the answer of [`moved_servers`].
+    Current(ServerAddresses),
+    /// It is revoked, or its machine has been replaced.
+    Ended(Error),
+}
+
+#[doc(hidden)]
+pub async fn membership(config: &ClusterConfig, credentials: &Credentials) -> Result<Membership> {
+    let endpoint = bind(&mut config.clone(), credentials, None).await?;
+    let liars = usize::from(config.byzantine);
+    match ask_and_close(&endpoint, config, MetaRequest::MovedServers).await {
+        Ok(MetaResponse::MovedServers(moved)) => Ok(Membership::Current(moved)),
+        Ok(_) => Err(ErrorCode::BadMessage.into()),
+        Err(refusal) if endpoint.expulsions() > liars => Ok(Membership::Ended(refusal)),
+        Err(error) => Err(error),
     }
 }
 
 /// Asks whether the server with these credentials may restart now.
 ///
 /// # Errors
-/// `Busy` with the reason if it has to wait, and `BadMessage` from a leader of protocol 35.
+/// `Busy` with the reason if it has to wait.
 pub async fn take_turn(config: &ClusterConfig, credentials: &Credentials) -> Result<()> {
     let request = MetaRequest::Upgrade(dfs_common::wire::upgrade::UpgradeRequest::Turn);
-    ask_once(config, credentials, request).await.map(drop)
+    let endpoint = bind(&mut config.clone(), credentials, None).await?;
+    ask_and_close(&endpoint, config, request).await.map(drop)
 }
 
-async fn ask_once(config: &ClusterConfig, credentials: &Credentials, request: MetaRequest) -> Result<MetaResponse> {
-    let endpoint = bind(&mut config.clone(), credentials, None).await?;
-    let group =
-        GroupLeader::new(endpoint.clone(), Role::Meta, config.meta_addresses()).ok_or(ErrorCode::Unreachable)?;
-    let deadline = Instant::now() + DEADLINE;
-    let answer = if config.byzantine {
-        std::sync::Arc::new(group).ask_quorum(&request, deadline).await
-    } else {
-        group.ask(&request, deadline).await
-    };
-    endpoint.close().await;
-    answer
+fn ask_and_close<'a>(
+    endpoint: &'a Endpoint,
+    config: &'a ClusterConfig,
+    request: MetaRequest,
+) -> BoxFuture<'a, Result<MetaResponse>> {
+    Box::pin(async move {
+        let group =
+            GroupLeader::new(endpoint.clone(), Role::Meta, config.meta_addresses()).ok_or(ErrorCode::Unreachable)?;
+        let deadline = Instant::now() + DEADLINE;
+        let answer = if config.byzantine {
+            std::sync::Arc::new(group).ask_quorum(&request, deadline).await
+        } else {
+            group.ask(&request, deadline).await
+        };
+        endpoint.close().await;
+        answer
+    })
 }
 
 /// The same credentials with a new certificate. The caller saves it.

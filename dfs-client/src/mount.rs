@@ -305,71 +305,77 @@ impl Mount {
 
     /// Opens an inode whose attributes are fresh. `session.hold` must have been called before they
     /// were fetched. The `bool` is true if the kernel may keep what it has cached of the file.
-    pub(crate) async fn attach(&self, attributes: &Attributes, deadline: Instant) -> Result<(Arc<FileState>, bool)> {
-        let inode = attributes.inode;
-        let data = attributes.file.as_ref().ok_or(match attributes.kind {
-            FileKind::Directory => Reason::IsDirectory(inode),
-            _ => Reason::NotRegular(inode),
-        })?;
-        data.layout.check()?;
-        if attributes.rights.is_some_and(|may| !may.read && !may.write) && data.key.bytes.is_empty() {
-            return Err(Reason::NoRights(inode).into());
-        }
-        let cipher = self.session.cipher(attributes, data, deadline).await?;
-        let session = self.session.id();
-        self.forget_foreseen();
-        let mut files = self.files.lock();
-        let known = files.open.get(&inode).cloned();
-        let (known, earlier) = match known {
-            Some(file) if file.session == session => (Some(file), None),
-            earlier => (None, earlier),
-        };
-        let is_new = known.is_none();
-        let file = if let Some(file) = known {
-            file
-        } else {
-            let closed = files.closed.pop(&inode).map(|closed| closed.file);
-            let newest = files.newer_than(attributes, session).unwrap_or(attributes);
-            let lapses = self.lapses.load(Ordering::Acquire);
-            let mut inner = FileCore::resume(newest.clone(), &data.layout, closed, session, lapses);
-            if let Some(earlier) = earlier {
-                let mut before = earlier.inner.lock();
-                if before.errors().total() > 0 || !before.is_committed() {
-                    self.kernel_pages.forget(inode, u64::MAX);
-                }
-                inner.inherit(&mut before, earlier.session);
+    pub(crate) fn attach<'a>(
+        &'a self,
+        attributes: &'a Attributes,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<(Arc<FileState>, bool)>> {
+        Box::pin(async move {
+            let inode = attributes.inode;
+            let data = attributes.file.as_ref().ok_or(match attributes.kind {
+                FileKind::Directory => Reason::IsDirectory(inode),
+                _ => Reason::NotRegular(inode),
+            })?;
+            data.layout.check()?;
+            if attributes.rights.is_some_and(|may| !may.read && !may.write) && data.key.bytes.is_empty() {
+                return Err(Reason::NoRights(inode).into());
             }
-            let file = Arc::new(FileState {
-                volume: attributes.volume,
-                inode,
-                data: data.data,
-                layout: data.layout,
-                read_level: self.bounds.read_level.unwrap_or(attributes.policy.read),
-                write_level: self.bounds.write_level.unwrap_or(attributes.policy.write),
-                cipher,
-                session,
-                inner: Mutex::new(inner),
-                progress: watch::Sender::new(0),
-                gate: RwLock::new(()),
+            let cipher = self.session.cipher(attributes, data, deadline).await?;
+            let session = self.session.id();
+            self.forget_foreseen();
+            let mut files = self.files.lock();
+            let known = files.open.get(&inode).cloned();
+            let (known, earlier) = match known {
+                Some(file) if file.session == session => (Some(file), None),
+                earlier => (None, earlier),
+            };
+            let is_new = known.is_none();
+            let file = if let Some(file) = known {
+                file
+            } else {
+                let closed = files.closed.pop(&inode).map(|closed| closed.file);
+                let newest = files.newer_than(attributes, session).unwrap_or(attributes);
+                let lapses = self.lapses.load(Ordering::Acquire);
+                let mut inner = FileCore::resume(newest.clone(), &data.layout, closed, session, lapses);
+                if let Some(earlier) = earlier {
+                    let mut before = earlier.inner.lock();
+                    if before.errors().total() > 0 || !before.is_committed() {
+                        self.kernel_pages.forget(inode, u64::MAX);
+                    }
+                    inner.inherit(&mut before, earlier.session);
+                }
+                let file = Arc::new(FileState {
+                    volume: attributes.volume,
+                    inode,
+                    data: data.data,
+                    layout: data.layout,
+                    read_level: self.bounds.read_level.unwrap_or(attributes.policy.read),
+                    write_level: self.bounds.write_level.unwrap_or(attributes.policy.write),
+                    cipher,
+                    session,
+                    inner: Mutex::new(inner),
+                    progress: watch::Sender::new(0),
+                    gate: RwLock::new(()),
 
-                commit_turn: tokio::sync::Mutex::new(()),
-                committed_ms: AtomicU64::new(0),
-                lease_turn: tokio::sync::Mutex::new(()),
-                in_flight: Semaphore::new(self.bounds.file_in_flight_bytes),
-                dirty_room: Semaphore::new(self.bounds.file_dirty_bytes),
-                lockers: Lockers::default(),
-            });
-            files.open.insert(inode, Arc::clone(&file));
-            file
-        };
-        let mut inner = file.inner.lock();
-        let keep = if is_new {
-            inner.open_first(attributes, session)
-        } else {
-            inner.open_again(attributes)
-        };
-        drop(inner);
-        Ok((file, keep))
+                    commit_turn: tokio::sync::Mutex::new(()),
+                    committed_ms: AtomicU64::new(0),
+                    lease_turn: tokio::sync::Mutex::new(()),
+                    in_flight: Semaphore::new(self.bounds.file_in_flight_bytes),
+                    dirty_room: Semaphore::new(self.bounds.file_dirty_bytes),
+                    lockers: Lockers::default(),
+                });
+                files.open.insert(inode, Arc::clone(&file));
+                file
+            };
+            let mut inner = file.inner.lock();
+            let keep = if is_new {
+                inner.open_first(attributes, session)
+            } else {
+                inner.open_again(attributes)
+            };
+            drop(inner);
+            Ok((file, keep))
+        })
     }
 
     /// Counts as an opener of the file until the result is dropped.
@@ -391,7 +397,7 @@ impl Mount {
         };
         if has_work {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            tokio::spawn(async move { mount.finish(&file).await });
+            dfs_tasks::spawn(async move { mount.finish(&file).await });
         }
     }
 

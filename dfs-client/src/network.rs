@@ -219,23 +219,25 @@ fn note_traffic(
 }
 
 /// An endpoint for a client. It resolves the host names in `config` that have no address yet.
-pub(crate) async fn bind(
-    config: &mut ClusterConfig,
-    credentials: &Credentials,
+pub(crate) fn bind<'a>(
+    config: &'a mut ClusterConfig,
+    credentials: &'a Credentials,
     listen: Option<SocketAddr>,
-) -> Result<Endpoint> {
-    if config.servers().any(|(_, at)| at.address.ip().is_unspecified()) {
-        let mut resolved = config.clone();
-        let resolving = tokio::task::spawn_blocking(move || {
-            dfs_net::names::resolve_all(&mut resolved);
-            resolved
-        });
-        *config = resolving.await.map_err(|_| ErrorCode::Internal)?;
-    }
-    let listen = listen.unwrap_or_else(|| local_address(config.servers().map(|(_, at)| at.address)));
-    let endpoint = Endpoint::bind(credentials, listen).await?;
-    endpoint.hear_names(&config.names);
-    Ok(endpoint)
+) -> BoxFuture<'a, Result<Endpoint>> {
+    Box::pin(async move {
+        if config.servers().any(|(_, at)| at.address.ip().is_unspecified()) {
+            let mut resolved = config.clone();
+            let resolving = dfs_tasks::spawn_blocking(move || {
+                dfs_net::names::resolve_all(&mut resolved);
+                resolved
+            });
+            *config = resolving.await.map_err(|_| ErrorCode::Internal)?;
+        }
+        let listen = listen.unwrap_or_else(|| local_address(config.servers().map(|(_, at)| at.address)));
+        let endpoint = Endpoint::bind(credentials, listen).await?;
+        endpoint.hear_names(&config.names);
+        Ok(endpoint)
+    })
 }
 
 /// Any free port; on loopback if all servers are there, so that the port is not needlessly

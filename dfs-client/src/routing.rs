@@ -14,6 +14,7 @@ use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::routing::RoutingUpdate;
 use dfs_common::{ChainId, ChainTableId, Epoch, Level, RoutingTable, RoutingVersion};
 use dfs_file::spans::KeptSpans;
+use dfs_net::BoxFuture;
 use dfs_net::group::watch_routing;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -125,17 +126,24 @@ impl RoutingCache {
     }
 
     /// Asks the leader for a newer table. The leader may wait `wait_ms` for one.
-    pub(crate) async fn fetch(&self, leader: &Leader, wait_ms: u32, deadline: Instant) -> dfs_common::Result<()> {
-        let request = MetaRequest::Routing {
-            known: self.current().version,
-            wait_ms,
-        };
-        let what = || "routing".to_owned();
-        let patience = Duration::from_millis(u64::from(wait_ms));
-        if let MetaResponse::Routing(Some(table)) = leader.ask(&request, deadline, patience, &what).await? {
-            self.learn(table);
-        }
-        Ok(())
+    pub(crate) fn fetch<'a>(
+        &'a self,
+        leader: &'a Leader,
+        wait_ms: u32,
+        deadline: Instant,
+    ) -> BoxFuture<'a, dfs_common::Result<()>> {
+        Box::pin(async move {
+            let request = MetaRequest::Routing {
+                known: self.current().version,
+                wait_ms,
+            };
+            let what = || "routing".to_owned();
+            let patience = Duration::from_millis(u64::from(wait_ms));
+            if let MetaResponse::Routing(Some(table)) = leader.ask(&request, deadline, patience, &what).await? {
+                self.learn(table);
+            }
+            Ok(())
+        })
     }
 
     /// Keeps a request waiting at the leader, until `stop`.

@@ -316,7 +316,7 @@ impl Client {
                 if error.retry_class() == RetryClass::Fatal {
                     return error;
                 }
-                tokio::spawn(async move {
+                dfs_tasks::spawn(async move {
                     tokio::time::sleep(IN_DOUBT).await;
                     drop(targets);
                 });

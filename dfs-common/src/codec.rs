@@ -1,5 +1,9 @@
 //! Encodes values to bytes and back: bincode 2 with serde, little-endian, fixed-width integers.
 //! Sizes are checked before anything is allocated.
+//!
+//! The codec of a large message is hundreds of KiB of code. Each crate compiles its own copy of a
+//! generic function, unless that is `#[inline(never)]` and a crate below has used it with the same
+//! types. `wire/compiled.rs` is that use.
 
 use bincode::config::{Configuration, Fixint, LittleEndian};
 use bincode::error::{DecodeError, EncodeError};
@@ -57,6 +61,11 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
 
 /// [`encode`] for what is not sent as one message.
 pub fn encode_within<const LIMIT: usize, T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
+    encode_up_to(LIMIT, value)
+}
+
+#[inline(never)]
+fn encode_up_to<T: Serialize + ?Sized>(limit: usize, value: &T) -> Result<Vec<u8>> {
     let mut buffer = Buffer(Vec::with_capacity(USUAL_BYTES));
     bincode::serde::encode_into_writer(value, &mut buffer, CONFIG).map_err(BadMessage::NotEncoded)?;
     let Buffer(mut bytes) = buffer;
@@ -64,8 +73,8 @@ pub fn encode_within<const LIMIT: usize, T: Serialize + ?Sized>(value: &T) -> Re
     if bytes.len() < USUAL_BYTES / 2 {
         bytes = bytes.as_slice().to_vec();
     }
-    if bytes.len() > LIMIT {
-        return Err(BadMessage::TooLongToSend(bytes.len(), LIMIT).into());
+    if bytes.len() > limit {
+        return Err(BadMessage::TooLongToSend(bytes.len(), limit).into());
     }
     Ok(bytes)
 }
@@ -80,6 +89,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 }
 
 /// [`decode`] for what is not sent as one message.
+#[inline(never)]
 pub fn decode_within<const LIMIT: usize, T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     if bytes.len() > LIMIT {
         return Err(BadMessage::TooLongToRead(bytes.len(), LIMIT).into());

@@ -1,4 +1,4 @@
-//! Upgrades a server's data directory from any earlier format (docs/guides/upgrading.md).
+//! Upgrades a server's data directory from any earlier format (docs/internals/compatibility.md).
 //!
 //! The directory gets the next format's number before anything else changes, so the older program
 //! refuses it from then on. The steps run in order, and each is durable before it is recorded as

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dfs_common::{ClusterId, Timestamp, codec};
-use dfs_fuzz::{Fuzzer, decoder, no_checksums};
+use dfs_fuzz::{Fuzzer, decoder, golden, no_checksums};
 use openraft::CommittedLeaderId;
 use openraft::error::{InstallSnapshotError, RaftError};
 use openraft::raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest};
@@ -104,6 +104,19 @@ fn messages_and_what_is_sealed() {
     encoded::<Entry>();
     encoded::<Position>();
     encoded::<SnapshotMeta>();
+}
+
+#[test]
+fn messages_of_releases_keep_their_bytes() {
+    use openraft::raft::{AppendEntriesResponse, InstallSnapshotResponse, VoteResponse};
+
+    golden::<AppendEntriesRequest<TypeConfig>>("raft-append");
+    golden::<AppendEntriesResponse<u64>>("raft-append-response");
+    golden::<VoteRequest<u64>>("raft-vote");
+    golden::<VoteResponse<u64>>("raft-vote-response");
+    golden::<InstallSnapshotRequest<TypeConfig>>("raft-snapshot");
+    golden::<InstallSnapshotResponse<u64>>("raft-snapshot-response");
+    golden::<(Timestamp, crate::SelfReport)>("raft-report");
 }
 
 /// Seals nothing, so that damage gets into the frames.

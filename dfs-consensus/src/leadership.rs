@@ -16,7 +16,7 @@ use super::types::Raft;
 
 pub(super) async fn end_joining(joining: &Arc<Joining>) {
     let ending = joining.clone();
-    let _ = tokio::task::spawn_blocking(move || ending.end()).await;
+    let _ = dfs_tasks::spawn_blocking(move || ending.end()).await;
 }
 
 fn leadership_of(metrics: &RaftMetrics<u64, EmptyNode>, me: MetaId) -> Leadership {

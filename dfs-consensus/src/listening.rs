@@ -79,7 +79,7 @@ impl Listening {
                 let (transport, hearing) = (Arc::clone(&self.transport), Arc::clone(&self.hearing));
                 let (clocks, self_reports) = (Arc::clone(&self.clocks), Arc::clone(&self.self_reports));
                 // The deadline keeps at most DEAF_MS / ASK_EVERY_MS in flight to each server.
-                tokio::spawn(async move {
+                dfs_tasks::spawn(async move {
                     let deadline = Duration::from_millis(DEAF_MS);
                     if (deaf || resigns)
                         && let Ok(term) = dfs_common::codec::encode(&leadership.term)

@@ -234,7 +234,7 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
         let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
-        let sound = tokio::task::spawn_blocking(move || snapshots.sound(&*machine))
+        let sound = dfs_tasks::spawn_blocking(move || snapshots.sound(&*machine))
             .await
             .map_err(|error| read_failed(&error))?;
         match sound.map_err(|error| read_failed(&error))? {
@@ -257,7 +257,7 @@ async fn open_snapshot(meta: SnapshotMeta, path: PathBuf) -> Result<Snapshot<Typ
 impl RaftSnapshotBuilder<TypeConfig> for MachineStore {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
         let (snapshots, machine) = (self.snapshots.clone(), self.machine.clone());
-        let built = tokio::task::spawn_blocking(move || snapshots.build(&*machine))
+        let built = dfs_tasks::spawn_blocking(move || snapshots.build(&*machine))
             .await
             .map_err(|error| write_failed(&error))?;
         let (meta, path) = built.map_err(|error| write_failed(&error))?;

@@ -81,7 +81,7 @@ pub(super) async fn propose_batches(raft: Raft, mut proposed: mpsc::Receiver<Pro
         }
         let entry = CommandBatch(batch.iter().map(|proposal| proposal.command.clone()).collect());
         let sent = raft.client_write_ff(entry).await;
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             let _permit = permit;
             let result = match sent {
                 Err(fatal) => Err(stopped(fatal)),

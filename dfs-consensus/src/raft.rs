@@ -91,7 +91,7 @@ impl RaftConsensus {
             let options = Arc::new(options);
             let recovery = {
                 let options = options.clone();
-                tokio::task::spawn_blocking(move || recover(&options, machine))
+                dfs_tasks::spawn_blocking(move || recover(&options, machine))
             };
             let (log, covered, machine, joining) = recovery.await.map_err(stopped)??;
 
@@ -152,7 +152,7 @@ impl RaftConsensus {
 
     /// Starts a task that runs until shutdown.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        tokio::spawn(self.stop.clone().run_until_cancelled_owned(task));
+        dfs_tasks::spawn(self.stop.clone().run_until_cancelled_owned(task));
     }
 
     fn listening(&self, hearing: Arc<Mutex<Hearing>>, options: &RaftOptions) -> Listening {
@@ -481,6 +481,6 @@ impl Consensus for RaftConsensus {
         }
         self.stop.cancel();
         let log = self.log.clone();
-        let _ = tokio::task::spawn_blocking(move || log.close()).await;
+        let _ = dfs_tasks::spawn_blocking(move || log.close()).await;
     }
 }

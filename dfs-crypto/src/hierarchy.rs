@@ -1,6 +1,6 @@
-//! The keys of the key service above the KEKs (docs/internals/access.md). The master key seals one key
-//! for each volume, and that one seals the versions of the volume's KEK. All of them are random, so
-//! a key that is destroyed cannot be derived again.
+//! The keys of the key service above the KEKs (docs/internals/access.md). The master key seals one
+//! key for each volume, and that one seals the versions of the volume's KEK. All of them are
+//! random, so a key that is destroyed cannot be derived again.
 
 use dfs_common::config::CipherLibrary;
 use dfs_common::wire::keys::{Envelope, MasterId, PublicKey};

@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(LtHash::from_bytes(hash.as_bytes()), Some(hash));
     }
 
-    /// Follows FORMATS.md, with another implementation of AES.
+    /// Follows docs/internals/formats.md, with another implementation of AES.
     #[test]
     fn the_sum_has_its_documented_form() {
         let lanes = |row: &[u8]| -> Vec<u16> {

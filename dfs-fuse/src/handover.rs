@@ -1,4 +1,5 @@
-//! Hands a mount over to another program, under the programs that use it (docs/internals/client.md).
+//! Hands a mount over to another program, under the programs that use it
+//! (docs/internals/client.md).
 
 use std::fs::File;
 use std::io;
@@ -96,7 +97,7 @@ impl Served {
         let _paused = pause.begin();
         for _ in 0..self.threads {
             let mount_point = mount_point.to_owned();
-            tokio::task::spawn_blocking(move || rustix::fs::statfs(mount_point));
+            dfs_tasks::spawn_blocking(move || rustix::fs::statfs(mount_point));
         }
         while pause.parked() < self.threads || !self.handlers.is_at_rest() {
             if Instant::now() > deadline {

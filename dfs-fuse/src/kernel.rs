@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use dfs_client::{KernelCache, Refresh};
 use dfs_common::{InodeId, ValidName};
+use dfs_tasks::spawn_blocking;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::oneshot;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::open_files::{OpenFile, OpenFiles, Question};

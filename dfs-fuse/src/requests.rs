@@ -126,6 +126,9 @@ impl Subject {
     }
 }
 
+type Work<T> = std::pin::Pin<Box<dyn Future<Output = Result<T>> + Send>>;
+type Answer<T> = Box<dyn FnOnce(std::result::Result<T, Errno>) + Send>;
+
 impl Requests {
     pub(crate) fn new(runtime: Handle, recent: Arc<Recent>) -> Self {
         Self {
@@ -152,8 +155,11 @@ impl Requests {
         W: Future<Output = Result<T>> + Send + 'static,
         A: FnOnce(std::result::Result<T, Errno>) + Send + 'static,
     {
-        // Every future that wraps this one would otherwise copy its kilobytes.
-        let work = Box::pin(work);
+        self.serve_erased(subject, Box::pin(work), Box::new(answer));
+    }
+
+    /// This is compiled once for each type of answer, and copies no future's kilobytes.
+    fn serve_erased<T: Send + 'static>(&self, subject: Subject, work: Work<T>, answer: Answer<T>) {
         let span = subject.span();
         let trace = span.trace().unwrap_or_else(trace::draw);
         let timed = subject

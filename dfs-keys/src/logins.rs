@@ -81,7 +81,7 @@ impl Logins {
             let ask = || {
                 let (sender, answer) = watch::channel(None);
                 let asked = self.at_provider(provider, move |provider| provider.poll(&code.0));
-                tokio::spawn(async move { sender.send(asked.await.ok()) });
+                dfs_tasks::spawn(async move { sender.send(asked.await.ok()) });
                 (BootInstant::now(), answer)
             };
             polls.entry(id).or_insert_with(ask).1.clone()

@@ -263,7 +263,7 @@ impl Masters {
         let this = Arc::clone(self);
         let run = async move {
             let turn = Arc::clone(&this.turn).acquire_owned().await.ok()?;
-            let done = tokio::task::spawn_blocking(move || (work(&this), turn)).await;
+            let done = dfs_tasks::spawn_blocking(move || (work(&this), turn)).await;
             Some(done.ok()?.0)
         };
         let outcome = tokio::time::timeout(WRAPPER_DEADLINE, run).await.ok().flatten();

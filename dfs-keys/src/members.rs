@@ -147,7 +147,7 @@ impl KeyService {
         };
         if let Some(provider) = provider.clone() {
             let issuer = provider.issuer.clone();
-            let found = tokio::task::spawn_blocking(move || Discovered::new(provider, options)).await;
+            let found = dfs_tasks::spawn_blocking(move || Discovered::new(provider, options)).await;
             // An administrator who waits for the answer should see any fault at once.
             found
                 .map_err(|_| KeyError::Unexpected)?
@@ -181,7 +181,7 @@ impl KeyService {
         work: impl FnOnce() -> dfs_crypto::Result<T> + Send + 'static,
     ) -> Result<T> {
         let turn = std::sync::Arc::clone(&self.hashing).acquire_owned().await;
-        let done = tokio::task::spawn_blocking(move || (work(), turn)).await;
+        let done = dfs_tasks::spawn_blocking(move || (work(), turn)).await;
         Ok(done.map_err(|_| KeyError::Unexpected)?.0?)
     }
 }

@@ -33,7 +33,8 @@ use crate::service::KeyService;
 use crate::wrapper::Wrapper;
 use crate::{lost, retire, upkeep};
 
-/// Covers everything in the data directory. To change that, append an upgrade (docs/guides/upgrading.md).
+/// Covers everything in the data directory. To change that, append an upgrade
+/// (docs/internals/compatibility.md).
 const FORMAT: Format<'_> = Format {
     oldest: 1,
     // 2 and 3 add commands and rows, which an older program must not meet.
@@ -171,7 +172,7 @@ impl KeyServer {
             loop {
                 tokio::time::sleep(WATCH_EVERY).await;
                 let room = Arc::clone(&self.room);
-                let _ = tokio::task::spawn_blocking(move || room.look()).await;
+                let _ = dfs_tasks::spawn_blocking(move || room.look()).await;
                 if let Some(why) = self.engine.status().stopped {
                     return why;
                 }

@@ -59,7 +59,7 @@ pub(crate) async fn keep_access(service: Arc<KeyService>) {
     let wrapper = service.masters.wrapper().clone();
     loop {
         let wrapper = wrapper.clone();
-        let Ok(Some(pause)) = tokio::task::spawn_blocking(move || wrapper.renew_access()).await else {
+        let Ok(Some(pause)) = dfs_tasks::spawn_blocking(move || wrapper.renew_access()).await else {
             return std::future::pending().await;
         };
         tokio::time::sleep(pause).await;

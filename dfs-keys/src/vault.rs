@@ -499,4 +499,9 @@ mod tests {
         let command = vault.rekey(Some(&key), (second, &new), Some((A, volume))).unwrap();
         assert!(codec::encode(&command).unwrap().len() < dfs_consensus::MAX_COMMAND_SIZE_BYTES);
     }
+
+    #[test]
+    fn messages_of_releases_keep_their_bytes() {
+        dfs_fuzz::golden::<Command>("key-command");
+    }
 }

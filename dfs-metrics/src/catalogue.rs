@@ -1,6 +1,7 @@
 //! Every metric of dfs: its name, unit, labels and meaning, and which processes export it.
 //!
-//! After a change, run the tests of this crate with `UPDATE_DOCS=1`, which updates docs/reference/metrics.md.
+//! After a change, run the tests of this crate with `UPDATE_DOCS=1`, which updates
+//! docs/reference/metrics.md.
 
 use dfs_common::Role;
 

@@ -18,7 +18,7 @@ const HEAD: &str = "\
 # Metrics
 
 The tests of `dfs-metrics` print this file from the code; do not edit it. How to collect the metrics
-is described in [OPERATIONS](OPERATIONS.md#metrics-and-alerts).
+is described in [Monitoring](../guides/monitoring.md).
 
 All servers and mounts export their metrics as text for Prometheus. The values that a label can have
 are listed here, and there are no others, so the number of samples does not grow with the cluster.

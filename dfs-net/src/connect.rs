@@ -16,6 +16,7 @@ use crate::distance::Distance;
 use crate::error::NetError;
 use crate::local::Local;
 use crate::names::Whereabouts;
+use crate::rejection::Rejection;
 use crate::transport::SERVER_WINDOW_BYTES;
 
 /// A handshake is abandoned and retried if the peer's first answer takes longer than this. The rest
@@ -24,12 +25,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// Upper bound for the size of a `Hello`, with a generous margin.
 pub(crate) const HELLO_MAX_BYTES: usize = 256;
-
-/// TLS alerts in QUIC's error codes (RFC 9001, section 4.8).
-const CRYPTO_ERRORS: std::ops::Range<u64> = 0x100..0x200;
-
-/// Application error code with which a connection is refused. The reason is text.
-pub(crate) const REFUSED: u32 = 1;
 
 /// How to reach another process: the name in its certificate, and its address.
 #[derive(Clone)]
@@ -98,7 +93,7 @@ impl There {
         }
     }
 
-    pub(crate) fn refused(&self, reason: Cause) -> NetError {
+    fn refused(&self, reason: Cause) -> NetError {
         NetError::Refused {
             peer: self.name,
             address: self.address(),
@@ -112,7 +107,7 @@ impl There {
         match required.map_or(Ok(()), |required| required.check(&standing.identity)) {
             Ok(()) => Ok(standing),
             Err(reason) => {
-                standing.connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());
+                reason.close(&standing.connection);
                 Err(self.refused(reason.into()))
             }
         }
@@ -129,11 +124,14 @@ impl There {
         self.try_connect(lane).await.inspect_err(|_| self.look_again())
     }
 
-    fn classify(&self, error: ConnectionError) -> NetError {
-        match refusal(&error) {
-            Some(reason) => self.refused(reason),
-            None => self.unreachable(error),
+    pub(crate) fn classify(&self, error: ConnectionError) -> NetError {
+        let Some(rejection) = Rejection::of(&error) else {
+            return self.unreachable(error);
+        };
+        if let Some(local) = self.local.upgrade().filter(|_| rejection.is_permanent()) {
+            local.expelled_by.lock().insert(self.name);
         }
+        self.refused(rejection.with_source(error))
     }
 
     async fn try_connect(&self, lane: Lane) -> Result<Standing, NetError> {
@@ -177,7 +175,7 @@ impl There {
         let identity = match identity {
             Some(identity) if identity.cluster == local.cluster && identity.name == self.name => identity,
             Some(identity) => {
-                connection.close(VarInt::from_u32(REFUSED), b"not who was called");
+                Rejection::other("not who was called").close(&connection);
                 return Err(self.refused(
                     format!(
                         "its certificate is of {} in cluster {}",
@@ -187,7 +185,7 @@ impl There {
                 ));
             }
             None => {
-                connection.close(VarInt::from_u32(REFUSED), b"no dfs certificate");
+                Rejection::other("no dfs certificate").close(&connection);
                 return Err(self.refused("its certificate is not a dfs certificate".into()));
             }
         };
@@ -218,7 +216,7 @@ impl There {
         let (hello, met): (Hello, Introduction) = codec::decode(&answer)?;
         let protocol = hello.protocols.common(protocols);
         let Some(protocol) = protocol.filter(|_| hello.cluster == local.cluster) else {
-            connection.close(VarInt::from_u32(REFUSED), b"another protocol or cluster");
+            Rejection::other("another protocol or cluster").close(&connection);
             return Err(self.refused(
                 format!(
                     "it speaks {} for cluster {}, this is {} for cluster {}",
@@ -237,21 +235,6 @@ impl There {
             protocol,
         })
     }
-}
-
-/// The reason why a connection was refused. `None` if it was merely lost.
-pub(crate) fn refusal(error: &ConnectionError) -> Option<Cause> {
-    let text = match error {
-        ConnectionError::TransportError(error) if CRYPTO_ERRORS.contains(&u64::from(error.code)) => error.to_string(),
-        ConnectionError::ConnectionClosed(close) if CRYPTO_ERRORS.contains(&u64::from(close.error_code)) => {
-            close.to_string()
-        }
-        ConnectionError::ApplicationClosed(close) if close.error_code == VarInt::from_u32(REFUSED) => {
-            String::from_utf8_lossy(&close.reason).into_owned()
-        }
-        _ => return None,
-    };
-    Some(Cause::described(text, error.clone()))
 }
 
 pub(crate) fn peer_certificate(connection: &Connection) -> Option<CertificateDer<'static>> {

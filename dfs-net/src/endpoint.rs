@@ -204,7 +204,13 @@ impl Endpoint {
     /// # Errors
     /// The reason, if this certificate has become invalid since its connection was made.
     pub fn accepts(&self, peer: &PeerIdentity) -> Result<(), String> {
-        self.inner.local.valid.check(peer)
+        self.inner.local.valid.check(peer).map_err(|rejection| rejection.text)
+    }
+
+    /// How many servers have called the certificate of this endpoint revoked or replaced.
+    #[must_use]
+    pub fn expulsions(&self) -> usize {
+        self.inner.local.expelled_by.lock().len()
     }
 
     #[must_use]
@@ -246,7 +252,7 @@ impl Endpoint {
     /// Answers requests with `service` until `shutdown` is cancelled.
     pub async fn serve<S: Service>(&self, service: Arc<S>, shutdown: CancellationToken) {
         let watched = Arc::clone(&self.inner.watched);
-        tokio::spawn(liveness::attend(watched, self.inner.local.address, shutdown.clone()));
+        dfs_tasks::spawn(liveness::attend(watched, self.inner.local.address, shutdown.clone()));
         server::serve(Arc::clone(&self.inner.local), service, shutdown).await;
     }
 

@@ -15,9 +15,9 @@ use quinn::{ClientConfig, Connection, TokioRuntime, VarInt};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use crate::connect::refusal;
 use crate::error::NetError;
 use crate::handshakes::{Handshake, Handshakes, Standing};
+use crate::rejection::Rejection;
 use crate::transport::{self, Transports};
 
 /// Guests that a server attends to at a time.
@@ -78,7 +78,7 @@ pub(crate) async fn attend<F: Future<Output = GuestResponse>>(
     };
     let (mut send, request) = timeout(TRANSFER, read).await.ok()??;
     let spoken = request.split_first_chunk();
-    let spoken = spoken.filter(|(version, _)| Protocols::OURS.contains(u32::from_le_bytes(**version)));
+    let spoken = spoken.filter(|(version, _)| is_understood(u32::from_le_bytes(**version)));
     let answer = match spoken.map(|(_, request)| codec::decode(request)) {
         Some(Ok(request)) => timeout(WORK, answer(request)).await.ok()?,
         Some(Err(error)) => GuestResponse::Failed(error),
@@ -91,6 +91,12 @@ pub(crate) async fn attend<F: Future<Output = GuestResponse>>(
         Some(())
     };
     timeout(TRANSFER, write).await.ok()?
+}
+
+/// A guest names the older of the two protocols that it speaks.
+fn is_understood(oldest: u32) -> bool {
+    let newest = oldest.saturating_add(1);
+    Protocols::OURS.common(Protocols { oldest, newest }).is_some()
 }
 
 /// Asks a key server without having a certificate. Nothing is sent unless the server's certificate
@@ -114,8 +120,12 @@ pub async fn ask_as_guest(
     let endpoint = endpoint.map_err(|error| unreachable(error.into()))?;
     let connecting = endpoint.connect_with(config, address, &dns_name(peer));
     let connection = connecting.map_err(|error| unreachable(error.into()))?.await;
-    let connection = connection.map_err(|error| match refusal(&error) {
-        Some(reason) => NetError::Refused { peer, address, reason },
+    let connection = connection.map_err(|error| match Rejection::of(&error) {
+        Some(rejection) => NetError::Refused {
+            peer,
+            address,
+            reason: rejection.with_source(error),
+        },
         None => unreachable(error.into()),
     })?;
     // Nothing is negotiated here, and the server may be of the release before.
@@ -131,4 +141,16 @@ pub async fn ask_as_guest(
     let _ = timeout(TRANSFER / 10, endpoint.wait_idle()).await;
     let answer = answer.unwrap_or_else(|_| Err("no answer".into()));
     Ok(codec::decode(&answer.map_err(unreachable)?)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn guests_of_the_releases_before_and_after_are_understood() {
+        let own = Protocols::OURS.oldest;
+        let named = [own - 2, own - 1, own, own + 1, own + 2, u32::MAX];
+        assert_eq!(named.map(is_understood), [false, true, true, true, false, false]);
+    }
 }

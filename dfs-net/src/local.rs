@@ -1,7 +1,7 @@
 //! This process as a party to connections: its socket, its identity, and its QUIC configurations.
 //! Connections in both directions need them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -38,6 +38,8 @@ pub(crate) struct Local {
     /// The host names of servers.
     pub(crate) names: Mutex<BTreeMap<NodeName, String>>,
     pub(crate) refusals: Refusals,
+    /// The servers that have called the certificate of this endpoint revoked or replaced.
+    pub(crate) expelled_by: Mutex<BTreeSet<NodeName>>,
     transports: Transports,
     pub(crate) presented: Mutex<Presented>,
 }
@@ -99,6 +101,7 @@ impl Local {
             key_servers: Mutex::default(),
             names: Mutex::default(),
             refusals: Refusals::default(),
+            expelled_by: Mutex::default(),
             transports: Transports::new(),
             presented,
         })

@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::batch::Batches;
 use crate::boxed::BoxFuture;
-use crate::connect::{Standing, There, refusal};
+use crate::connect::{Standing, There};
 use crate::distance::NEAR;
 use crate::error::NetError;
 use crate::frame::{self, FrameError, ORIGIN_BYTES, PREFIX_BYTES, ResetOnDrop};
@@ -382,9 +382,9 @@ impl PeerInner {
             let standing = self.connection(slot, lane).await?;
             match standing.connection.open_bi().await {
                 Ok((send, recv)) => return Ok((send, recv, standing.connection)),
-                Err(error) => match refusal(&error) {
-                    Some(reason) => return Err(self.there.refused(reason)),
-                    None => slot.forget(&standing),
+                Err(error) => match self.there.classify(error) {
+                    refused @ NetError::Refused { .. } => return Err(refused),
+                    _ => slot.forget(&standing),
                 },
             }
         }
@@ -430,7 +430,7 @@ impl PeerInner {
             slot.close("another process has taken its place", |other| other != met.process);
         }
         let (there, me, gone) = (self.there.pinned(address), self.me, Arc::clone(&self.gone));
-        let task = tokio::spawn(async move {
+        let task = dfs_tasks::spawn(async move {
             liveness::death(&there, me, met).await;
             tracing::debug!(peer = %there.name, address = %there.address(), "its process died");
             gone.store(true, Ordering::Release);
@@ -450,7 +450,7 @@ impl PeerInner {
         let is_of_own_group = self.me.role == self.there.name.role && self.me.role != Role::Storage;
         let (not_before, closes_unused) = (state.not_before, !is_of_own_group);
         let (slot, there, gone) = (Arc::clone(slot), self.there.clone(), Arc::clone(&self.gone));
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             if let Some(not_before) = not_before {
                 sleep_until(not_before).await;
             }
@@ -471,7 +471,7 @@ impl PeerInner {
             state.finish(&result);
             drop(state);
             if closes_unused && let Ok(standing) = &result {
-                tokio::spawn(close_when_unused(
+                dfs_tasks::spawn(close_when_unused(
                     Arc::downgrade(&slot),
                     standing.connection.stable_id(),
                 ));

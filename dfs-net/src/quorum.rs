@@ -140,7 +140,7 @@ impl Calls {
     fn finish(mut self) {
         if !self.is_idle() {
             self.answers = Default::default();
-            tokio::spawn(tokio::time::timeout(AFTERWARDS, async move {
+            dfs_tasks::spawn(tokio::time::timeout(AFTERWARDS, async move {
                 while !self.is_idle() {
                     self.next().await;
                 }
@@ -260,7 +260,7 @@ impl GroupLeader {
         let heard: Arc<Mutex<Vec<(NodeName, SocketAddr)>>> = Arc::default();
         for at in 0..MEMBERS {
             let (this, heard) = (Arc::clone(self), Arc::clone(&heard));
-            tokio::spawn(async move {
+            dfs_tasks::spawn(async move {
                 let id = [Bytes::copy_from_slice(&UpdateId::fresh().0)];
                 let Ok(MetaResponse::MovedServers(moved)) =
                     this.call_at(at, &MetaRequest::MovedServers, &id, SEARCH_EVERY).await

@@ -48,7 +48,11 @@ pub async fn renew(endpoint: &Endpoint, servers: impl Iterator<Item = (MetaId, S
 /// Keeps the certificate of `endpoint` valid for as long as that exists. Does nothing in a cluster
 /// without key servers.
 pub fn keep_renewed(endpoint: &Endpoint, directory: &Path, servers: impl Iterator<Item = (MetaId, SocketAddr)>) {
-    let (servers, directory): (Servers, Arc<PathBuf>) = (servers.collect(), Arc::new(directory.into()));
+    start_renewing(endpoint, Arc::new(directory.into()), servers.collect());
+}
+
+/// Not generic, so that it is compiled once.
+fn start_renewing(endpoint: &Endpoint, directory: Arc<PathBuf>, servers: Servers) {
     if servers.is_empty() {
         if endpoint.credentials().identity().term != Term::LASTING {
             warn!("the certificate will expire: the configuration has no [[keys]] to renew it");
@@ -56,7 +60,7 @@ pub fn keep_renewed(endpoint: &Endpoint, directory: &Path, servers: impl Iterato
         return;
     }
     let weak = endpoint.downgrade();
-    tokio::spawn(async move {
+    dfs_tasks::spawn(async move {
         let (mut not_before, mut logged) = (Instant::now(), None);
         while let Some(endpoint) = weak() {
             take_over(&endpoint, &directory).await;
@@ -84,7 +88,7 @@ pub fn keep_renewed(endpoint: &Endpoint, directory: &Path, servers: impl Iterato
 
 async fn take_over(endpoint: &Endpoint, directory: &Arc<PathBuf>) {
     let directory = Arc::clone(directory);
-    let Ok(Ok(found)) = tokio::task::spawn_blocking(move || Credentials::load(&directory)).await else {
+    let Ok(Ok(found)) = dfs_tasks::spawn_blocking(move || Credentials::load(&directory)).await else {
         return;
     };
     // While a log-in replaces the files, key and certificate may not belong together.
@@ -95,7 +99,7 @@ async fn take_over(endpoint: &Endpoint, directory: &Arc<PathBuf>) {
 
 async fn save(renewed: Credentials, directory: &Arc<PathBuf>) {
     let directory = Arc::clone(directory);
-    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || renewed.save_certificate(&directory)).await {
+    if let Ok(Err(error)) = dfs_tasks::spawn_blocking(move || renewed.save_certificate(&directory)).await {
         warn!("the new certificate is not saved, so the next start has the old one: {error}");
     }
 }

@@ -24,13 +24,14 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::boxed::BoxFuture;
-use crate::connect::{HELLO_MAX_BYTES, REFUSED, peer_certificate, refusal};
+use crate::connect::{HELLO_MAX_BYTES, peer_certificate};
 use crate::frame::{self, FrameError, Prefix};
 use crate::guests::{self, Guests};
 use crate::handshakes::{Handshake, Handshakes, Standing};
 use crate::line;
 use crate::local::Local;
 use crate::pacing::{Class, REQUEST_COST, transfer_cost};
+use crate::rejection::Rejection;
 use crate::shares::{Held, Of, Share, Shares, Weight};
 use crate::transport::SERVER_WINDOW_BYTES;
 
@@ -197,7 +198,7 @@ async fn connection<S: Service>(
         let reason = format!("{} has too many connections from {}", peer.name, address.ip());
         Count::RefusedConnections.add(1);
         warn!(%address, "refused a connection: {reason}");
-        connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());
+        Rejection::other(reason).close(&connection);
         return;
     };
     if peer.name.role != Role::Client {
@@ -238,7 +239,7 @@ async fn connection<S: Service>(
         () = posted => {}
         reason = endpoint.valid.refused(&peer) => {
             warn!(%address, "ended a connection: {reason}");
-            connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());
+            reason.close(&connection);
         }
     }
 }
@@ -253,7 +254,7 @@ fn establish<'a>(
 ) -> BoxFuture<'a, Result<Established, Option<String>>> {
     Box::pin(async move {
         let certificates = |error: ConnectionError| {
-            refusal(&error).map(|reason| format!("its certificate is not accepted here, or it does not accept ours ({reason}); both must be of this cluster's CA"))
+            Rejection::of(&error).map(|reason| format!("its certificate is not accepted here, or it does not accept ours ({reason}); both must be of this cluster's CA"))
         };
         let config = Arc::new(endpoint.server_config(incoming.remote_address()));
         let connection = incoming
@@ -261,10 +262,11 @@ fn establish<'a>(
             .map_err(certificates)?
             .await
             .map_err(certificates)?;
-        let refuse = |connection: &Connection, reason: String| {
-            connection.close(VarInt::from_u32(REFUSED), reason.as_bytes());
-            Some(reason)
+        let reject = |connection: &Connection, rejection: Rejection| {
+            rejection.close(connection);
+            Some(rejection.text)
         };
+        let refuse = |connection: &Connection, reason: String| reject(connection, Rejection::other(reason));
         let Some(certificate) = peer_certificate(&connection) else {
             return Ok((connection, None));
         };
@@ -282,7 +284,7 @@ fn establish<'a>(
         endpoint
             .valid
             .check(&identity)
-            .map_err(|reason| refuse(&connection, reason))?;
+            .map_err(|rejection| reject(&connection, rejection))?;
         endpoint.socket.met(connection.remote_address().ip());
         let (mut send, mut recv) = connection.accept_bi().await.map_err(certificates)?;
         let hello = recv

@@ -1,6 +1,7 @@
 //! Which certificates of the cluster's authority are still valid. Both ends of a connection refuse
 //! one with a lower issue than the required one: it is revoked, or its machine has been replaced.
-//! They refuse an expired one if they know the time of the metadata group (docs/internals/access.md).
+//! They refuse an expired one if they know the time of the metadata group
+//! (docs/internals/access.md).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::boot_clock::BootInstant;
+use crate::rejection::{Rejection, RejectionCode};
 
 /// The group's time counts for this long after it was heard. It may have been wrong, and a server
 /// that refuses the leader because of that would never hear the correction.
@@ -61,24 +63,31 @@ impl Valid {
 
     /// # Errors
     /// The reason why a machine with this certificate is refused.
-    pub(crate) fn check(&self, identity: &PeerIdentity) -> Result<(), String> {
+    pub(crate) fn check(&self, identity: &PeerIdentity) -> Result<(), Rejection> {
         let PeerIdentity { name, issue, .. } = *identity;
         let least = self.required.borrow().get(&name).copied();
         match least.filter(|&least| issue < least) {
-            Some(least) if !expires(name.role) => Err(format!(
-                "{} the certificate has issue {issue}, and {least} is required; stop the old machine for good",
-                replaced(name)
-            )),
-            Some(least) => Err(format!(
-                "{} ask an administrator for new credentials of issue {least}",
-                revoked(name)
-            )),
-            None => self.time().map_or(Ok(()), |now| check_expiry(identity, now)),
+            Some(least) if !expires(name.role) => Err(Rejection {
+                code: RejectionCode::Replaced,
+                text: format!(
+                    "another machine has taken the place of {name}: the certificate has issue {issue}, and {least} \
+                     is required; stop the old machine for good"
+                ),
+            }),
+            Some(least) => Err(Rejection {
+                code: RejectionCode::Revoked,
+                text: format!(
+                    "the certificate of {name} is revoked; ask an administrator for new credentials of issue {least}"
+                ),
+            }),
+            None => self
+                .time()
+                .map_or(Ok(()), |now| check_expiry(identity, now).map_err(Rejection::other)),
         }
     }
 
     /// Returns when that machine is refused, which usually never happens.
-    pub(crate) async fn refused(&self, identity: &PeerIdentity) -> String {
+    pub(crate) async fn refused(&self, identity: &PeerIdentity) -> Rejection {
         let mut required = self.required.subscribe();
         loop {
             required.mark_unchanged();
@@ -94,23 +103,6 @@ impl Valid {
             let _ = tokio::time::timeout(pause, required.changed()).await;
         }
     }
-}
-
-fn replaced(name: NodeName) -> String {
-    format!("another machine has taken the place of {name}:")
-}
-
-fn revoked(name: NodeName) -> String {
-    format!("the certificate of {name} is revoked;")
-}
-
-/// Whether a server has refused the certificate of `name` for good. QUIC carries the reason as
-/// text.
-#[must_use]
-pub fn is_ended(name: NodeName, error: &dfs_common::Error) -> bool {
-    [replaced(name), revoked(name)]
-        .iter()
-        .any(|reason| error.detail.contains(reason))
 }
 
 /// # Errors
@@ -157,11 +149,23 @@ mod tests {
         assert!(!waiting.is_finished());
         assert!(required.raise(identity(2, 1).name, CertificateIssue(1)));
         assert!(!required.raise(identity(2, 1).name, CertificateIssue(0)));
-        assert!(waiting.await.unwrap().contains("meta-2"));
+        assert!(waiting.await.unwrap().text.contains("meta-2"));
         assert!(required.check(&identity(2, 0)).is_err());
         assert_eq!(required.check(&identity(2, 1)), Ok(()));
         assert_eq!(required.check(&identity(2, 2)), Ok(()));
         assert_eq!(required.check(&identity(1, 0)), Ok(()));
+    }
+
+    #[test]
+    fn a_peer_of_protocol_36_finds_the_words_that_it_looks_for() {
+        for (role, words) in [
+            (Role::Meta, "another machine has taken the place of meta-2:"),
+            (Role::Storage, "the certificate of storage-2 is revoked;"),
+        ] {
+            let (valid, peer) = (Valid::default(), identity(role, 2, 0));
+            valid.raise(peer.name, CertificateIssue(1));
+            assert!(valid.check(&peer).unwrap_err().text.contains(words));
+        }
     }
 
     #[test]

@@ -38,7 +38,7 @@ fn keep_boxed(
     stop: CancellationToken,
     mut work: Box<dyn FnMut() -> Round + Send>,
 ) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    crate::spawn(async move {
         let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             let begun = Instant::now();

@@ -23,6 +23,7 @@ pub mod recent_log;
 pub mod recorder;
 mod shelf;
 mod span;
+mod spawn;
 pub mod trace;
 
 pub use contained::{contained, tolerated};
@@ -32,6 +33,7 @@ pub use panics::{recent, restore, saved, watch};
 pub use program::program;
 pub use shelf::Shelf;
 pub use span::Span;
+pub use spawn::{BlockingTask, erased, spawn, spawn_blocking};
 
 use dfs_common::wire::observe::{Answer, Question};
 

@@ -144,6 +144,12 @@ fn waiting_for(routing: &RoutingTable, node: StorageId) -> Vec<ChainId> {
         .collect()
 }
 
+/// Whether removing this node is refused because data could be lost with it.
+#[must_use]
+pub fn has_last_copy(routing: &RoutingTable, node: StorageId) -> bool {
+    !alone_in(routing, node).is_empty() || !waiting_for(routing, node).is_empty()
+}
+
 fn member_of(routing: &RoutingTable, node: StorageId) -> Vec<ChainId> {
     let chains = routing.chains.values();
     chains

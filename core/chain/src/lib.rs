@@ -32,7 +32,7 @@ mod way_out;
 
 pub use apply::{apply, refused};
 pub use domains::{DomainKind, Domains};
-pub use duty::administer;
+pub use duty::{administer, has_last_copy};
 pub use event::{ChainEvent, ClusterEvent};
 pub use growth::{plan_growth, plan_table};
 pub use moves::{Move, SPARE_AFTER_MS, plan_moves};

@@ -244,6 +244,10 @@ fn what_only_one_node_has_is_not_drained_nor_removed_but_may_be_given_up() {
     apply(&mut routing, &[down(3)]);
     let refusal = administer(&mut routing, StorageId(3), NodeAction::Remove).unwrap_err();
     assert!(refusal.detail.contains("accept-data-loss"), "{refusal}");
+    assert_eq!(
+        [1, 2, 3].map(|node| crate::has_last_copy(&routing, StorageId(node))),
+        [false, false, true]
+    );
     apply(&mut routing, &[up(2)]);
     assert!(routing.chains.values().all(|chain| chain.serving().count() == 0));
     assert!(administer(&mut routing, StorageId(3), NodeAction::AcceptDataLoss).unwrap());

@@ -44,7 +44,9 @@ pub const fn advice(code: ErrorCode) -> &'static str {
         E::TextBusy => "end the program that runs from the file, on any mount; or replace the file by a rename",
         E::StaleInode => "another mount has removed it; look up the path again",
         E::ConditionFailed | E::StaleCut => "another mount kept changing the file; try again",
-        E::Incompatible | E::BadMessage => "run the same version of dfs on all machines: `dfs version`",
+        E::Incompatible | E::BadMessage => {
+            "upgrade the older program; `dfs upgrade status` shows what each process runs"
+        }
         E::Internal => "this is a bug; please report it with the file that `dfs debug bundle` writes",
         E::NotFound
         | E::Exists
@@ -63,7 +65,9 @@ pub const fn advice(code: ErrorCode) -> &'static str {
         | E::BadHandle
         | E::Overflow
         | E::TooDeep
-        | E::Cancelled => "nothing is wrong with the cluster; docs/concepts/semantics.md lists what programs may ask for",
+        | E::Cancelled => {
+            "nothing is wrong with the cluster; docs/concepts/semantics.md lists what programs may ask for"
+        }
     }
 }
 

@@ -1,5 +1,8 @@
 //! Each code is raised by a status and cleared by a healthy one.
-#![allow(clippy::disallowed_methods, reason = "a test compares docs/reference/health.md with the code")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "a test compares docs/reference/health.md with the code"
+)]
 
 use dfs_common::wire::backup::BackupState;
 use dfs_common::wire::health::{AsideCause, Muted, StandsAside};

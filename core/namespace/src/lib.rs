@@ -42,6 +42,7 @@ mod refusal;
 mod rows;
 pub mod state;
 pub mod store;
+#[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
 mod transaction;

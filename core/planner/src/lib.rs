@@ -1,5 +1,6 @@
 //! Which node is most likely to bring the system down, what stops when it fails, and how many
-//! replicas a target needs. Pure. docs/guides/planner.md explains the formulas and names their sources.
+//! replicas a target needs. Pure. docs/guides/planner.md explains the formulas and names their
+//! sources.
 //!
 //! What a failure does to a chain is never modelled here. The planner takes nodes away and asks the
 //! functions that the metadata group itself uses: `next_chain`, `apply` and `plan_moves` of

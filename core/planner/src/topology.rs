@@ -91,7 +91,7 @@ pub struct Node {
     pub name: String,
     pub failure: FailureClass,
     pub cpu_load: Share,
-    /// The load according to another source, if the sources differ.
+    /// A second load, whose risk is shown for comparison.
     pub other_cpu_load: Option<Share>,
     #[serde(default)]
     pub services: Vec<String>,

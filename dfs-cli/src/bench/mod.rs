@@ -64,7 +64,7 @@ fn measure(directory: &Path, limit: Duration) -> Outcome<Vec<Row>> {
             };
             workload.run()
         };
-        Ok(tokio::task::spawn_blocking(work).await?)
+        Ok(dfs_tasks::spawn_blocking(work).await?)
     })?;
     let removed = own.close().context(not_removed);
     match measured {

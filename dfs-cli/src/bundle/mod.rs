@@ -108,7 +108,7 @@ async fn collect(cluster: Outcome<Loaded>) -> Outcome<Vec<Part>> {
             for (name, question) in QUESTIONS {
                 let mut command = Command::new(&program);
                 command.args(question).arg("--cluster").arg(&loaded.path);
-                waiting.push(tokio::spawn(Part::command(format!("cluster/{name}"), command)));
+                waiting.push(dfs_tasks::spawn(Part::command(format!("cluster/{name}"), command)));
             }
             Some(loaded)
         }
@@ -120,7 +120,7 @@ async fn collect(cluster: Outcome<Loaded>) -> Outcome<Vec<Part>> {
     for (name, program, arguments) in PROGRAMS {
         let mut command = Command::new(program);
         command.args(arguments);
-        waiting.push(tokio::spawn(Part::command(name.to_owned(), command)));
+        waiting.push(dfs_tasks::spawn(Part::command(name.to_owned(), command)));
     }
     let running: Vec<_> = running::all()
         .into_iter()

@@ -71,7 +71,7 @@ pub(crate) fn serve(arguments: &GatewayArgs, tracing: &TraceArgs) -> Outcome {
             moves::begin(&loaded, loaded.credentials()?.name(), CancellationToken::new());
             crate::mount_work::begin(edge.host().clone(), name, &stop);
             if let Some((pair, tls)) = pair.zip(tls) {
-                tokio::spawn(pair.follow(tls));
+                dfs_tasks::spawn(pair.follow(tls));
             }
             daemon::say_ready();
             gateway.serve(listener, stop).await;

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use dfs_common::{ErrorCode, NodeName};
+use dfs_common::NodeName;
 
 use super::home::Home;
 use super::services;
@@ -44,11 +44,6 @@ async fn wait_for_turn(home: &Home, name: NodeName, wait: Duration) -> Outcome<(
             Ok(()) => return Ok(()),
             Err(error) => error,
         };
-        if error.code == ErrorCode::BadMessage {
-            return Err(Failure::new(
-                "the leader's release gives out no turns; restart the servers in the order of: dfs upgrade status",
-            ));
-        }
         if began.elapsed() >= wait {
             let message = format!("{}; run this again later", error.detail);
             return Err(Failure {

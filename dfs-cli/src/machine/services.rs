@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use dfs_client::members::Membership;
 use dfs_common::config::NodeSection;
 use dfs_common::{NodeName, RoutingTable};
 use rustix::process::Signal;
@@ -77,18 +78,19 @@ pub(super) fn start_again(home: &Home) -> Outcome {
         // A stand-in runs once more to remove itself.
         if answers && !node.stand_in {
             let mut loaded = config::read(&home.file_of(name))?;
-            // A refusal counts at once only if it comes from all that are asked.
-            loaded
-                .config
-                .meta
-                .retain(|server| NodeName::new(dfs_common::Role::Meta, server.id) != name);
+            // A refusal counts at once only if it comes from all that are asked. So this leaves out
+            // the metadata servers that cannot run.
+            loaded.config.meta.retain(|server| {
+                let server = NodeName::new(dfs_common::Role::Meta, server.id);
+                server != name && !ended.contains(&server.to_string())
+            });
             match block_on(async { Ok(tokio::time::timeout(ANSWER_PATIENCE, moves::follow_once(&mut loaded)).await) })?
             {
-                Ok(Err(error)) if dfs_net::is_ended(name, &error) => {
+                Ok(Ok(Membership::Ended(_))) => {
                     ended.push(name.to_string());
                     continue;
                 }
-                answer => answers = matches!(answer, Ok(Ok(()))),
+                answer => answers = matches!(answer, Ok(Ok(_))),
             }
         }
         kept.push((name, node));
@@ -100,11 +102,14 @@ pub(super) fn start_again(home: &Home) -> Outcome {
     if let Err(failure) = started {
         output::complain(&failure.line());
     }
+    // This may be a link, and removing a link erases nothing.
+    let nodes = home.directory.join("nodes");
     Err(Failure::new(format!(
         "the cluster has replaced or removed {}, which stay stopped. If another machine has taken over, stop this \
-         one's servers, and erase {} and the disks: they still have keys",
+         one's servers, and erase {}, {} and the disks: they still have keys",
         ended.join(", "),
-        home.directory.join("nodes").display()
+        home.directory.display(),
+        nodes.canonicalize().unwrap_or(nodes).display()
     )))
 }
 

@@ -90,9 +90,9 @@ pub(super) async fn serve() {
             continue;
         };
         if [0, own].contains(&peer.uid()) {
-            tokio::spawn(answer_owner(stream, peer.pid().unwrap_or(0).cast_unsigned()));
+            dfs_tasks::spawn(answer_owner(stream, peer.pid().unwrap_or(0).cast_unsigned()));
         } else if let Ok(place) = Arc::clone(&others).try_acquire_owned() {
-            tokio::spawn(async move { (timeout(DEADLINE, answer_other(stream, peer.uid())).await, drop(place)) });
+            dfs_tasks::spawn(async move { (timeout(DEADLINE, answer_other(stream, peer.uid())).await, drop(place)) });
         }
         if ![0, own].contains(&peer.uid()) {
             tokio::time::sleep(AFTER_OTHER).await;

@@ -150,7 +150,7 @@ async fn check_place(program: PathBuf, mount_point: PathBuf) -> anyhow::Result<(
         );
         Ok(())
     };
-    tokio::task::spawn_blocking(check).await?
+    dfs_tasks::spawn_blocking(check).await?
 }
 
 fn command(program: &Path, step: &str) -> Command {

@@ -132,7 +132,7 @@ pub(super) fn serve(
             () = shutdown.cancelled() => {
                 // Programs that still use the mount get errors. Others can no longer enter it.
                 let mount_point = options.mount_point.clone();
-                let unmounted = tokio::task::spawn_blocking(move || unmount(&mount_point, IfInUse::Detach)).await;
+                let unmounted = dfs_tasks::spawn_blocking(move || unmount(&mount_point, IfInUse::Detach)).await;
                 tracing::info!(?unmounted, "unmounted because of a signal");
             }
         }

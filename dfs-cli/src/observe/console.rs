@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &ConsoleArgs) -> Outcome {
         let (address, stop) = (listener.local_addr()?, on_signal()?);
         let scheme = if tls.is_some() { "https" } else { "http" };
         if let Some((pair, tls)) = pair.zip(tls) {
-            tokio::spawn(pair.follow(tls));
+            dfs_tasks::spawn(pair.follow(tls));
         } else if !address.ip().is_loopback() {
             output::complain("without --tls-cert, others on the network can read its tokens, and nobody can log in");
         }

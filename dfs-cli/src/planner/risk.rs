@@ -122,7 +122,7 @@ fn of_file(path: &Path) -> Outcome<View> {
             ..node.subject.clone()
         };
         Some(format!(
-            "{}: two sources differ on its CPU load. {} gives the risk {:.3}, and {} gives {:.3}.",
+            "{}: the CPU load {} gives the risk {:.3}, and its other_cpu_load {} gives {:.3}.",
             other.name,
             node.subject.cpu_load,
             node.risk,

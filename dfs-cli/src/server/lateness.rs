@@ -13,7 +13,7 @@ const LATE: Duration = Duration::from_millis(200);
 
 /// Checks until the runtime ends. Up to [`PAUSE`] of a delay may go unnoticed.
 pub(crate) fn watch() {
-    tokio::spawn(async move {
+    dfs_tasks::spawn(async move {
         loop {
             let before = Instant::now();
             sleep(PAUSE).await;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use dfs_client::members::{self, Membership};
 use dfs_common::{Error, NodeName};
 use tokio_util::sync::CancellationToken;
 
@@ -14,10 +15,17 @@ const EVERY: Duration = Duration::from_mins(1);
 const SOON: Duration = Duration::from_secs(2);
 
 /// Writes the present addresses of the servers into the file. `Err`: the cluster has not answered.
-pub(crate) async fn follow_once(loaded: &mut Loaded) -> Result<(), Error> {
+pub(crate) async fn follow_once(loaded: &mut Loaded) -> Result<Membership, Error> {
     let credentials = dfs_crypto::Credentials::load(&loaded.config.credentials)?;
-    let moved = dfs_client::members::moved_servers(&loaded.config, &credentials).await?;
-    for (server, to) in moved.into_iter().filter(|(server, _)| *server != credentials.name()) {
+    let moved = match members::membership(&loaded.config, &credentials).await? {
+        Membership::Current(moved) => moved,
+        ended @ Membership::Ended(_) => return Ok(ended),
+    };
+    for (server, to) in moved
+        .clone()
+        .into_iter()
+        .filter(|(server, _)| *server != credentials.name())
+    {
         match config::move_server(&loaded.path, server, &to) {
             Ok(true) => tracing::info!("{} has the new address of {server}, {to}", loaded.path.display()),
             Ok(false) => {}
@@ -25,7 +33,7 @@ pub(crate) async fn follow_once(loaded: &mut Loaded) -> Result<(), Error> {
         }
         loaded.config.set_address(server, to);
     }
-    Ok(())
+    Ok(Membership::Current(moved))
 }
 
 /// Whether two servers of a group share an address, as stand-ins do with the first.
@@ -38,11 +46,11 @@ fn awaits_machines(loaded: &Loaded) -> bool {
 }
 
 /// Follows moves until the cluster refuses this member for good, and returns its reason.
-async fn follow(mut loaded: Loaded, name: NodeName) -> Error {
+async fn follow(mut loaded: Loaded) -> Error {
     loop {
         let pause = match follow_once(&mut loaded).await {
-            Err(error) if dfs_net::is_ended(name, &error) => return error,
-            Ok(()) if !awaits_machines(&loaded) => EVERY,
+            Ok(Membership::Ended(refusal)) => return refusal,
+            Ok(Membership::Current(_)) if !awaits_machines(&loaded) => EVERY,
             _ => SOON,
         };
         tokio::time::sleep(pause).await;
@@ -58,7 +66,7 @@ pub(crate) fn begin(loaded: &Loaded, name: NodeName, ended: CancellationToken) {
     // Making an endpoint can take a while, and must not delay the requests of a server.
     let work = move || -> std::io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let refusal = runtime.block_on(follow(loaded, name));
+        let refusal = runtime.block_on(follow(loaded));
         tracing::warn!("{name} has no place in the cluster any more: {}", refusal.detail);
         ended.cancel();
         Ok(())

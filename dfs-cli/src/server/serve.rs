@@ -221,7 +221,7 @@ fn until_stopped(
     ended_for_good: &CancellationToken,
 ) -> Outcome<CancellationToken> {
     let arguments = arguments.clone();
-    tokio::spawn(async move {
+    dfs_tasks::spawn(async move {
         tokio::time::sleep(READY_WITHIN).await;
         say_ready(&arguments);
     });
@@ -308,7 +308,7 @@ async fn wait_for_disk(why: &impl fmt::Display, data: &Path, mut rest: Duration,
         let data = data.to_owned();
         let look = async {
             tokio::time::sleep(rest).await;
-            tokio::task::spawn_blocking(move || takes_writes(&data)).await
+            dfs_tasks::spawn_blocking(move || takes_writes(&data)).await
         };
         // A disk that hangs delays the check, but not the end of this server.
         tokio::select! {
@@ -334,7 +334,7 @@ async fn wait_for_room(data: &Path, shutdown: &CancellationToken) -> bool {
     let mut is_logged = false;
     loop {
         let path = data.to_owned();
-        let looked = tokio::task::spawn_blocking(move || Room::is_out(&path)).await;
+        let looked = dfs_tasks::spawn_blocking(move || Room::is_out(&path)).await;
         if !matches!(looked, Ok(true)) {
             return true;
         }
@@ -408,7 +408,7 @@ fn cancel_on_signal(token: CancellationToken) -> Outcome<CancellationToken> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let cancel = token.clone();
-    tokio::spawn(async move {
+    dfs_tasks::spawn(async move {
         tokio::select! {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}

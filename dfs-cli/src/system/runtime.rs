@@ -41,10 +41,15 @@ const FEW_DESCRIPTORS: u64 = 512;
 
 /// Runs a command that talks to the cluster.
 pub(crate) fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
-    // Boxed, so that the runtime's code is compiled once for each result type and not for each
-    // command.
-    let work: Pin<Box<dyn Future<Output = Outcome<T>> + '_>> = Box::pin(work);
-    runtime()?.block_on(work)
+    let mut outcome = None;
+    run_to_end(Box::pin(async { outcome = Some(work.await) }))?;
+    outcome.unwrap_or_else(|| unreachable!("the work has ended"))
+}
+
+/// Not generic, so that the runtime's code is compiled once and not for each command.
+fn run_to_end(work: Pin<Box<dyn Future<Output = ()> + '_>>) -> Outcome<()> {
+    runtime()?.block_on(work);
+    Ok(())
 }
 
 /// Half of the processors. A request that changes threads within a process pays for a wake-up (110

@@ -169,7 +169,7 @@ impl Job<'_> {
             |error: io::Error| io::Error::new(error.kind(), format!("cannot run {}: {error}", self.program.display()));
         let mut child = process::spawn_for_caller(&mut command).map_err(cannot)?;
         let process = Process::of(child.id());
-        let ended = tokio::task::spawn_blocking(move || child.wait());
+        let ended = dfs_tasks::spawn_blocking(move || child.wait());
         if let Some(status) = stop.run_until_cancelled(ended).await {
             return status?;
         }

@@ -5,7 +5,6 @@ mod status;
 
 use std::time::Duration;
 
-use dfs_common::ErrorCode;
 use dfs_common::wire::PROTOCOL_VERSION;
 use dfs_common::wire::upgrade::{Finalize, Silent};
 
@@ -36,9 +35,6 @@ async fn finalize(cluster: &ClusterArgs, silent: Silent) -> Outcome {
     let finalized = client.finalize_upgrade(Finalize { protocol, silent }).await;
     client.close().await;
     match finalized {
-        Err(error) if error.code == ErrorCode::BadMessage => Err(Failure::new(
-            "the leader still runs the release before; upgrade it first, and see: dfs upgrade status",
-        )),
         Err(error) => Err(Failure::plain(error)),
         Ok(()) => {
             output::line(&format!(

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use dfs_client::AdminClient;
-use dfs_common::wire::Protocols;
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::wire::observe::{Answer, Question};
-use dfs_common::wire::upgrade::{Program, Speaker, UpgradeStatus};
+use dfs_common::wire::upgrade::{Program, Speaker};
 use dfs_common::{ErrorCode, NodeName, Role};
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -70,27 +69,10 @@ pub(super) async fn show(show: &ShowArgs) -> Outcome {
 
 async fn gather(client: &AdminClient) -> Outcome<View> {
     let servers = servers(client).await?;
-    let upgrade = match client.upgrade_status().await {
-        Err(error) if error.code == ErrorCode::BadMessage => None,
-        answer => Some(answer?),
-    };
-    let sessions = client.sessions().await?.into_iter().map(|it| {
-        let known = |all: &UpgradeStatus| all.sessions.get(&it.session).cloned();
-        Row::new(
-            it.label.clone(),
-            upgrade.as_ref().map_or_else(|| Some(earlier()), known),
-        )
-    });
-    let protocol = upgrade.as_ref().map_or(Protocols::OURS.oldest, |it| it.protocol);
-    Ok(judge(protocol, servers, sessions.collect()))
-}
-
-/// A process that does not understand the question.
-const fn earlier() -> Speaker {
-    Speaker {
-        protocol: Protocols::OURS.oldest,
-        program: None,
-    }
+    let upgrade = client.upgrade_status().await?;
+    let sessions = client.sessions().await?.into_iter();
+    let sessions = sessions.map(|it| Row::new(it.label, upgrade.sessions.get(&it.session).cloned()));
+    Ok(judge(upgrade.protocol, servers, sessions.collect()))
 }
 
 /// In the order of their restarts: the leader last, so that there is only one election.
@@ -99,12 +81,12 @@ async fn servers(client: &AdminClient) -> Outcome<Vec<Row>> {
     // That list lacks the storage nodes if the leader has just changed.
     let mut servers: BTreeMap<_, _> = client.servers().await.into_iter().collect();
     servers.extend(status.routing.nodes.iter().map(|(&id, node)| (id.into(), node.address)));
+    let leader = status.leader.map(NodeName::from);
     for server in servers {
-        asking.spawn(ask(client.clone(), server));
+        asking.spawn(ask(client.clone(), server, leader));
     }
     let answers: Outcome<Vec<_>> = asking.join_all().await.into_iter().collect();
     let mut answers = answers?;
-    let leader = status.leader.map(NodeName::from);
     answers.sort_by_key(|(name, _)| {
         (
             Some(*name) == leader,
@@ -121,14 +103,19 @@ async fn servers(client: &AdminClient) -> Outcome<Vec<Row>> {
     Ok(rows.collect())
 }
 
-async fn ask(client: AdminClient, server: (NodeName, SocketAddr)) -> Outcome<(NodeName, Option<Speaker>)> {
+async fn ask(
+    client: AdminClient,
+    server: (NodeName, SocketAddr),
+    leader: Option<NodeName>,
+) -> Outcome<(NodeName, Option<Speaker>)> {
     let speaker = match client.observe(server, Question::Program).await {
         Ok(Answer::Program(program)) => Some(Speaker {
             protocol: program.protocol,
             program: Some(program),
         }),
-        Err(error) if error.code == ErrorCode::BadMessage => Some(earlier()),
-        Err(error) if error.code == ErrorCode::Unauthorized && error.detail.contains("administrators") => {
+        // The leader has just accepted this certificate, so it refuses the role. Another server may
+        // refuse the connection, and then counts as silent.
+        Err(error) if error.code == ErrorCode::Unauthorized && Some(server.0) == leader => {
             return Err(Failure::plain(error));
         }
         _ => None,

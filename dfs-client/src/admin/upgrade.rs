@@ -10,8 +10,7 @@ use tokio::time::Instant;
 use super::{AdminClient, mismatch};
 
 impl AdminClient {
-    /// # Errors
-    /// `BadMessage` from a leader of protocol 35.
+    /// The cluster's protocol, and the programs of its sessions.
     pub async fn upgrade_status(&self) -> Result<UpgradeStatus> {
         let (request, deadline) = (
             MetaRequest::Upgrade(UpgradeRequest::Status),

@@ -219,7 +219,7 @@ impl Chunks {
                     chunk: what.chunk,
                 },
             );
-            tokio::spawn(async move {
+            dfs_tasks::spawn(async move {
                 network
                     .storage((what.node, address), Lane::Control, &request, &[], 5 * ATTEMPT)
                     .await
@@ -232,6 +232,6 @@ impl Chunks {
         distrust.lock().insert(what.node, Instant::now());
         tracing::error!(node = %what.node, chunk = %what.chunk, "a storage node has returned other blocks than the rest of its chain has");
         let session = Arc::clone(&self.session);
-        tokio::spawn(async move { session.report_outvoted(what, Instant::now() + 5 * ATTEMPT).await });
+        dfs_tasks::spawn(async move { session.report_outvoted(what, Instant::now() + 5 * ATTEMPT).await });
     }
 }

@@ -72,7 +72,7 @@ impl Leaving {
     /// may be in progress. If `replace` returns, the client can go on.
     pub async fn hand_over<T>(&self, deadline: Instant, replace: impl AsyncFnOnce(Handover) -> T) -> Result<T> {
         let mount = Arc::clone(self.0.mount());
-        let settled = tokio::spawn(async move {
+        let settled = dfs_tasks::spawn(async move {
             let is_settled = mount.settle(mount.deadline()).await;
             // The first call finds them used, and the second unused.
             mount.return_allowances().await;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceChange, NamespaceOp, NewKey, NewMode};
 use dfs_common::{FileHandleId, InodeId, Result, ValidName};
 use dfs_file::pending::CommitReason;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::{Client, detached};
@@ -211,37 +212,41 @@ impl Client {
     }
 }
 
-pub(super) async fn start_opening(
+pub(super) fn start_opening(
     mount: &Arc<Mount>,
     (inode, mode): (InodeId, OpenMode),
     deadline: Instant,
-) -> Result<(Opening, Attributes, bool)> {
-    mount.session.hold(inode)?;
-    let mut opening = Opening {
-        mount: Arc::clone(mount),
-        inode,
-        file: None,
-        armed: true,
-    };
-    mount.session.unreported(deadline).await;
-    let attributes = mount.fetch_attributes(inode, deadline).await?;
-    mount.check_rights(&attributes, mode).await?;
-    let (file, keep) = mount.attach(&attributes, deadline).await?;
-    opening.file = Some(file);
-    Ok((opening, attributes, keep))
+) -> BoxFuture<'_, Result<(Opening, Attributes, bool)>> {
+    Box::pin(async move {
+        mount.session.hold(inode)?;
+        let mut opening = Opening {
+            mount: Arc::clone(mount),
+            inode,
+            file: None,
+            armed: true,
+        };
+        mount.session.unreported(deadline).await;
+        let attributes = mount.fetch_attributes(inode, deadline).await?;
+        mount.check_rights(&attributes, mode).await?;
+        let (file, keep) = mount.attach(&attributes, deadline).await?;
+        opening.file = Some(file);
+        Ok((opening, attributes, keep))
+    })
 }
 
 /// If a file was truncated since this mount wrote to it, its length depends on which of the mount's
 /// unreported writes survived. Finds that out. Must be called before the length is shown.
-async fn commit_length(mount: &Arc<Mount>, file: &Arc<FileState>, deadline: Instant) {
-    if !file.inner.lock().may_be_cut() {
-        return;
-    }
-    let (mount, file) = (Arc::clone(mount), Arc::clone(file));
-    let inode = file.inode;
-    let deadline = deadline.min(Instant::now() + COMMIT_PATIENCE);
-    let reported = detached(async move { mount.commit(&file, CommitReason::Passing, None, deadline).await });
-    if let Err(error) = reported.await {
-        tracing::debug!(inode = inode.0, "it is opened before its length is certain: {error}");
-    }
+fn commit_length<'a>(mount: &'a Arc<Mount>, file: &'a Arc<FileState>, deadline: Instant) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        if !file.inner.lock().may_be_cut() {
+            return;
+        }
+        let (mount, file) = (Arc::clone(mount), Arc::clone(file));
+        let inode = file.inode;
+        let deadline = deadline.min(Instant::now() + COMMIT_PATIENCE);
+        let reported = detached(async move { mount.commit(&file, CommitReason::Passing, None, deadline).await });
+        if let Err(error) = reported.await {
+            tracing::debug!(inode = inode.0, "it is opened before its length is certain: {error}");
+        }
+    })
 }

@@ -10,6 +10,7 @@ use dfs_common::{BlockIndex, ChainId, ChunkId, ChunkVersion, Result};
 use dfs_file::acknowledged::Entry;
 use dfs_file::blocks::plan;
 use dfs_file::fate::uncovered;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use crate::mount::Mount;
@@ -18,19 +19,21 @@ use crate::mount::state::FileState;
 
 impl Mount {
     /// Leaves out what cuts have removed since it was acknowledged.
-    pub(super) async fn drop_cut(
-        &self,
-        file: &FileState,
+    pub(super) fn drop_cut<'a>(
+        &'a self,
+        file: &'a FileState,
         chain: ChainId,
         entries: Vec<Entry>,
         deadline: Instant,
-    ) -> Result<Vec<Entry>> {
-        for (at, entry) in entries.iter().enumerate() {
-            let place = (file, chain);
-            self.drop_punched(place, (entry, &entries[at + 1..]), deadline).await?;
-        }
-        let entries = still_kept(file, chain, &entries);
-        self.drop_truncated(file, chain, entries, deadline).await
+    ) -> BoxFuture<'a, Result<Vec<Entry>>> {
+        Box::pin(async move {
+            for (at, entry) in entries.iter().enumerate() {
+                let place = (file, chain);
+                self.drop_punched(place, (entry, &entries[at + 1..]), deadline).await?;
+            }
+            let entries = still_kept(file, chain, &entries);
+            self.drop_truncated(file, chain, entries, deadline).await
+        })
     }
 
     /// Bytes of a write that now read as zeros were removed by a hole that was punched there since.

@@ -80,7 +80,7 @@ impl Mount {
     /// The kernel has written back a page while other kernels may have it.
     pub(super) fn call_readers_soon(self: &Arc<Self>, file: &Arc<FileState>) {
         let (mount, used, file) = (Arc::clone(self), self.using(file), Arc::clone(file));
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             let _used = used;
             while file.inner.lock().readers().is_owing() {
                 tokio::time::sleep(GATHER).await;

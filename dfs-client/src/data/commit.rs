@@ -43,7 +43,7 @@ impl Mount {
         self.flush_for(file, CommitReason::Close, deadline).await?;
         if file.inner.lock().unannounced() == Unannounced::Writes {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            let announced = tokio::spawn(async move { mount.announce(&file).await });
+            let announced = dfs_tasks::spawn(async move { mount.announce(&file).await });
             if !self.session.is_leader_away() {
                 let _ = tokio::time::timeout(ANNOUNCE_PATIENCE, announced).await;
             }
@@ -114,32 +114,34 @@ impl Mount {
     }
 
     /// Like [`Mount::commit`], for a caller that holds the commit turn.
-    pub(super) async fn commit_in_turn(
-        self: &Arc<Self>,
-        file: &Arc<FileState>,
+    pub(super) fn commit_in_turn<'a>(
+        self: &'a Arc<Self>,
+        file: &'a Arc<FileState>,
         mut reason: CommitReason,
         set: Option<(Caller, SetAttributes)>,
         deadline: Instant,
-    ) -> Result<Option<Attributes>> {
-        loop {
-            self.confirm_kept(file, deadline).await?;
-            match self.commit_once(file, reason, set, deadline).await {
-                // The hold has ended, and the group has found the length. The rest is committed as
-                // usual.
-                Err(error) if error.code == ErrorCode::HoldLost => {
-                    self.stop_growing(file, deadline).await?;
-                    if reason != CommitReason::Close {
-                        reason = CommitReason::Last;
+    ) -> BoxFuture<'a, Result<Option<Attributes>>> {
+        Box::pin(async move {
+            loop {
+                self.confirm_kept(file, deadline).await?;
+                match self.commit_once(file, reason, set, deadline).await {
+                    // The hold has ended, and the group has found the length. The rest is committed
+                    // as usual.
+                    Err(error) if error.code == ErrorCode::HoldLost => {
+                        self.stop_growing(file, deadline).await?;
+                        if reason != CommitReason::Close {
+                            reason = CommitReason::Last;
+                        }
                     }
+                    // Another mount has cut the file since the data was written, so some of it may
+                    // be gone.
+                    Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
+                        self.outwait_cut(file, deadline).await?;
+                    }
+                    outcome => return outcome,
                 }
-                // Another mount has cut the file since the data was written, so some of it may be
-                // gone.
-                Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => {
-                    self.outwait_cut(file, deadline).await?;
-                }
-                outcome => return outcome,
             }
-        }
+        })
     }
 
     async fn end_growth_of(self: &Arc<Self>, file: &Arc<FileState>, deadline: Instant) -> Result<()> {
@@ -232,7 +234,7 @@ impl Mount {
     /// Commits what is on the chains, in a task of its own.
     pub(super) fn commit_soon(self: &Arc<Self>, file: &Arc<FileState>) {
         let (mount, file) = (Arc::clone(self), Arc::clone(file));
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             loop {
                 let began_ms = mount.now_ms();
                 if let Err(error) = mount.commit(&file, CommitReason::Due, None, mount.deadline()).await {
@@ -263,7 +265,7 @@ impl Mount {
         {
             file.committed_ms.store(now_ms, Ordering::Relaxed);
             let mount = Arc::clone(self);
-            tokio::spawn(async move { mount.end_growth(&[file.inode], mount.deadline()).await });
+            dfs_tasks::spawn(async move { mount.end_growth(&[file.inode], mount.deadline()).await });
         }
     }
 
@@ -287,7 +289,7 @@ impl Mount {
             if due && (closed || !expired) && file.commit_turn.try_lock().is_ok() {
                 if closed {
                     let (mount, file) = (Arc::clone(self), Arc::clone(&file));
-                    tokio::spawn(async move { mount.finish(&file).await });
+                    dfs_tasks::spawn(async move { mount.finish(&file).await });
                 } else {
                     self.commit_soon(&file);
                 }
@@ -318,7 +320,7 @@ impl Buffers for Mount {
 
     fn give_up_locks(self: &Arc<Self>, session: SessionId, inode: InodeId) {
         let mount = Arc::clone(self);
-        tokio::spawn(async move { mount.return_locks(session, inode).await });
+        dfs_tasks::spawn(async move { mount.return_locks(session, inode).await });
     }
 
     fn written(&self) -> Vec<InodeId> {
@@ -336,7 +338,7 @@ impl Buffers for Mount {
 
     fn carry_out(self: &Arc<Self>, run: LeaseRun, callback: Callback) {
         let mount = Arc::clone(self);
-        tokio::spawn(async move { mount.answer_callback(run, callback).await });
+        dfs_tasks::spawn(async move { mount.answer_callback(run, callback).await });
     }
 
     fn leases_ended(self: &Arc<Self>) {
@@ -349,7 +351,7 @@ impl Buffers for Mount {
 
     fn write_back(self: &Arc<Self>, run: LeaseRun, recall: WriteRecall) {
         let mount = Arc::clone(self);
-        tokio::spawn(async move { mount.return_write_lease(run, recall).await });
+        dfs_tasks::spawn(async move { mount.return_write_lease(run, recall).await });
     }
 
     async fn settle(self: &Arc<Self>, deadline: Instant) -> bool {

@@ -15,6 +15,7 @@ use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::meta::AllowanceRequest;
 use dfs_common::{ErrorCode, InodeId, Owner, Result, VolumeId};
 use dfs_file::pending::CommitReason;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use super::waiting::timeout;
@@ -173,88 +174,92 @@ impl Mount {
 
     /// `needed` and `wanted` come on top of what files have drawn. Without a file, this only
     /// returns room. The result is what is left to draw.
-    async fn ask_for_room(
-        &self,
-        allowance: &Allowance,
+    fn ask_for_room<'a>(
+        &'a self,
+        allowance: &'a Allowance,
         ((volume, owner), file): ((VolumeId, Owner), Option<InodeId>),
         (needed, wanted): (u64, u64),
         deadline: Instant,
-    ) -> Result<u64> {
-        let session = self.session.id();
-        let before = std::mem::take(&mut allowance.state.lock().left);
-        let grown = {
-            let files = self.files.lock();
-            let in_volume = files.open.values().filter(|file| file.volume == volume);
-            in_volume.fold(0_u64, |sum, file| {
-                let inner = file.inner.lock();
-                sum.saturating_add(if inner.owner() == owner {
-                    inner.unreported_bytes()
-                } else {
-                    0
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let session = self.session.id();
+            let before = std::mem::take(&mut allowance.state.lock().left);
+            let grown = {
+                let files = self.files.lock();
+                let in_volume = files.open.values().filter(|file| file.volume == volume);
+                in_volume.fold(0_u64, |sum, file| {
+                    let inner = file.inner.lock();
+                    sum.saturating_add(if inner.owner() == owner {
+                        inner.unreported_bytes()
+                    } else {
+                        0
+                    })
                 })
-            })
-        };
-        let request = AllowanceRequest {
-            session,
-            volume,
-            owner,
-            file,
-            needed: grown.saturating_add(needed),
-            wanted: grown.saturating_add(wanted),
-        };
-        let answer = self.session.allow(request, deadline).await;
-        let mut state = allowance.state.lock();
-        match answer {
-            Ok(granted) => {
-                state.session = Some(session);
-                state.is_ample = file.map(|_| granted >= request.wanted).or(state.is_ample);
-                (state.granted, state.left) = (granted, granted.saturating_sub(grown));
-                Ok(state.left)
-            }
-            Err(error) => {
-                state.is_ample = Some(false);
-                // After any other error, nobody knows what the group has recorded.
-                if error.code == ErrorCode::QuotaExceeded {
-                    state.left = before;
-                } else {
-                    state.granted = state.granted.max(request.wanted);
+            };
+            let request = AllowanceRequest {
+                session,
+                volume,
+                owner,
+                file,
+                needed: grown.saturating_add(needed),
+                wanted: grown.saturating_add(wanted),
+            };
+            let answer = self.session.allow(request, deadline).await;
+            let mut state = allowance.state.lock();
+            match answer {
+                Ok(granted) => {
+                    state.session = Some(session);
+                    state.is_ample = file.map(|_| granted >= request.wanted).or(state.is_ample);
+                    (state.granted, state.left) = (granted, granted.saturating_sub(grown));
+                    Ok(state.left)
                 }
-                Err(error)
+                Err(error) => {
+                    state.is_ample = Some(false);
+                    // After any other error, nobody knows what the group has recorded.
+                    if error.code == ErrorCode::QuotaExceeded {
+                        state.left = before;
+                    } else {
+                        state.granted = state.granted.max(request.wanted);
+                    }
+                    Err(error)
+                }
             }
-        }
+        })
     }
 
     /// Returns most of the allowances that this mount does not use, since others may need them. To
     /// be called once a second.
-    pub(crate) async fn return_allowances(&self) {
-        let is_in_use = |it: &Arc<Allowance>| Arc::strong_count(it) > 1 || it.state.lock().granted > 0;
-        self.allowances.0.lock().retain(|_, it| is_in_use(it));
-        let known: Vec<_> = self
-            .allowances
-            .0
-            .lock()
-            .iter()
-            .map(|(id, it)| (*id, Arc::clone(it)))
-            .collect();
-        for (of, allowance) in known {
-            let drawn = std::mem::take(&mut allowance.state.lock().drawn);
-            let State { granted, left, .. } = *allowance.state.lock();
-            let enough = if drawn == 0 {
-                0
-            } else {
-                drawn.saturating_mul(2).max(SMALL_BYTES)
-            };
-            let is_unused = left > enough.saturating_mul(2) || (granted > 0 && drawn == 0);
-            if !is_unused {
-                continue;
+    pub(crate) fn return_allowances(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let is_in_use = |it: &Arc<Allowance>| Arc::strong_count(it) > 1 || it.state.lock().granted > 0;
+            self.allowances.0.lock().retain(|_, it| is_in_use(it));
+            let known: Vec<_> = self
+                .allowances
+                .0
+                .lock()
+                .iter()
+                .map(|(id, it)| (*id, Arc::clone(it)))
+                .collect();
+            for (of, allowance) in known {
+                let drawn = std::mem::take(&mut allowance.state.lock().drawn);
+                let State { granted, left, .. } = *allowance.state.lock();
+                let enough = if drawn == 0 {
+                    0
+                } else {
+                    drawn.saturating_mul(2).max(SMALL_BYTES)
+                };
+                let is_unused = left > enough.saturating_mul(2) || (granted > 0 && drawn == 0);
+                if !is_unused {
+                    continue;
+                }
+                let Ok(_turn) = allowance.asking.try_lock() else {
+                    continue;
+                };
+                let asked = self.ask_for_room(&allowance, (of, None), (0, enough), self.deadline());
+                if let Err(error) = asked.await {
+                    tracing::debug!(volume = %of.0, %error, "an unused allowance is not returned yet");
+                }
             }
-            let Ok(_turn) = allowance.asking.try_lock() else {
-                continue;
-            };
-            let asked = self.ask_for_room(&allowance, (of, None), (0, enough), self.deadline());
-            if let Err(error) = asked.await {
-                tracing::debug!(volume = %of.0, %error, "an unused allowance is not returned yet");
-            }
-        }
+        })
     }
 }

@@ -219,9 +219,9 @@ impl Mount {
         let mut tasks = JoinSet::new();
         for (chain, writes) in chains {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            tasks.spawn(trace::follow(async move {
+            tasks.spawn(dfs_tasks::erased(trace::follow(async move {
                 mount.sync_chain(&file, chain, &writes, deadline).await
-            }));
+            })));
         }
         join_all(tasks).await.map(|_| ())
     }
@@ -278,9 +278,9 @@ impl Mount {
         let mut tasks = JoinSet::new();
         for &chain in chains.difference(known) {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            tasks.spawn(trace::follow(
-                async move { mount.sync_seen(&file, chain, deadline).await },
-            ));
+            tasks.spawn(dfs_tasks::erased(trace::follow(async move {
+                mount.sync_seen(&file, chain, deadline).await
+            })));
         }
         join_all(tasks).await.map(|_| ())
     }

@@ -8,6 +8,7 @@ use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::BlockRun;
 use dfs_common::{BlockIndex, ChunkId, ChunkIndex, Error, ErrorCode, Layout, Level, Result};
 use dfs_crypto::BlockCipher;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use crate::chunks::StoredData;
@@ -30,45 +31,47 @@ pub(crate) fn holes_between(layout: &Layout, chunk: ChunkIndex, runs: &[BlockRun
 
 impl Mount {
     /// Reads whole blocks within one I/O, and returns them with the holes among them.
-    pub(crate) async fn read_stored(
-        &self,
-        reading: Reading<'_>,
+    pub(crate) fn read_stored<'a>(
+        &'a self,
+        reading: Reading<'a>,
         stored: StoredData,
         range: Range<u64>,
         deadline: Instant,
-    ) -> Result<(Vec<u8>, ByteRanges)> {
-        let (layout, reading) = (
-            stored.layout,
-            Reading {
-                snapshot: stored.snapshot,
-                ..reading
-            },
-        );
-        layout.check()?;
-        let routing = self.chunks.routing().with_table(layout.table, deadline).await?;
-        let (mut all, mut holes) = (Vec::new(), ByteRanges::default());
-        for span in layout.spans(range.start, range.end - range.start) {
-            let table = routing.tables.get(&layout.table);
-            let chain = table
-                .and_then(|table| layout.chain_of(table, span.index))
-                .ok_or(ErrorCode::StaleEpoch)?;
-            let blocks = (
-                BlockIndex(span.offset_bytes / BLOCK as u32),
-                span.length_bytes.div_ceil(BLOCK as u32),
+    ) -> BoxFuture<'a, Result<(Vec<u8>, ByteRanges)>> {
+        Box::pin(async move {
+            let (layout, reading) = (
+                stored.layout,
+                Reading {
+                    snapshot: stored.snapshot,
+                    ..reading
+                },
             );
-            let chunk = ChunkId::new(stored.data, span.index);
-            let (runs, mut plain) = self.open_blocks(reading, chain, chunk, blocks, deadline).await?;
-            let start = layout.block_start(span.index, blocks.0);
-            for hole in holes_between(&layout, span.index, &runs, start..start + plain.len() as u64).as_slice() {
-                holes.insert(hole.clone());
+            layout.check()?;
+            let routing = self.chunks.routing().with_table(layout.table, deadline).await?;
+            let (mut all, mut holes) = (Vec::new(), ByteRanges::default());
+            for span in layout.spans(range.start, range.end - range.start) {
+                let table = routing.tables.get(&layout.table);
+                let chain = table
+                    .and_then(|table| layout.chain_of(table, span.index))
+                    .ok_or(ErrorCode::StaleEpoch)?;
+                let blocks = (
+                    BlockIndex(span.offset_bytes / BLOCK as u32),
+                    span.length_bytes.div_ceil(BLOCK as u32),
+                );
+                let chunk = ChunkId::new(stored.data, span.index);
+                let (runs, mut plain) = self.open_blocks(reading, chain, chunk, blocks, deadline).await?;
+                let start = layout.block_start(span.index, blocks.0);
+                for hole in holes_between(&layout, span.index, &runs, start..start + plain.len() as u64).as_slice() {
+                    holes.insert(hole.clone());
+                }
+                if all.is_empty() {
+                    all = plain;
+                } else {
+                    all.append(&mut plain);
+                }
             }
-            if all.is_empty() {
-                all = plain;
-            } else {
-                all.append(&mut plain);
-            }
-        }
-        Ok((all, holes))
+            Ok((all, holes))
+        })
     }
 
     /// `bytes` begin with the block at `start`, and are zeros in the holes.

@@ -17,6 +17,7 @@ use dfs_common::{Error, ErrorCode, InodeId, Result};
 use dfs_file::dirty::Slab;
 use dfs_file::state::FileCore;
 use dfs_file::write_state::{Need, Tenure};
+use dfs_net::BoxFuture;
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
@@ -109,29 +110,31 @@ impl Mount {
 
     /// Like [`Mount::lease`], if the lease is granted by `granted`. What follows the grant has
     /// until the deadline: a cut that is given up halfway costs the next attempt two seconds.
-    async fn lease_by<'a>(
-        self: &Arc<Self>,
+    fn lease_by<'m, 'a: 'm>(
+        self: &'m Arc<Self>,
         file: &'a Arc<FileState>,
         granted: Instant,
         deadline: Instant,
-    ) -> Result<Cover<'a>> {
-        let turn = timeout(granted, file.lease_turn.lock(), || {
-            format!(
-                "write to inode {}: another request for its lease has not finished",
-                file.inode
-            )
+    ) -> BoxFuture<'m, Result<Cover<'a>>> {
+        Box::pin(async move {
+            let turn = timeout(granted, file.lease_turn.lock(), || {
+                format!(
+                    "write to inode {}: another request for its lease has not finished",
+                    file.inode
+                )
+            })
+            .await?;
+            if !self.may_buffer(file) {
+                let grant = self.regain(file, granted, deadline).await?;
+                // Lost writes that are still in flight count towards the file's length, so wait for
+                // them.
+                let lost = file.inner.lock().last_overtaken();
+                self.arrived(file, lost, deadline).await?;
+                file.inner.lock().begin_tenure(Instant::now().into_std());
+                self.session.open_to_write(file.inode, grant.number);
+            }
+            Ok(Cover::Granted { _turn: turn })
         })
-        .await?;
-        if !self.may_buffer(file) {
-            let grant = self.regain(file, granted, deadline).await?;
-            // Lost writes that are still in flight count towards the file's length, so wait for
-            // them.
-            let lost = file.inner.lock().last_overtaken();
-            self.arrived(file, lost, deadline).await?;
-            file.inner.lock().begin_tenure(Instant::now().into_std());
-            self.session.open_to_write(file.inode, grant.number);
-        }
-        Ok(Cover::Granted { _turn: turn })
     }
 
     /// Whether the slab lies where it belongs. That can change whenever its sender waits.
@@ -382,7 +385,7 @@ impl Mount {
         let now = open();
         let (used, idle): (Vec<_>, Vec<_>) = returned.into_iter().partition(|(inode, _)| now.contains(inode));
         let mount = Arc::clone(self);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             for (inode, grant) in used {
                 let recall = WriteRecall {
                     inode,

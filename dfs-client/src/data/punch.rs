@@ -192,9 +192,9 @@ impl Mount {
             let mut tasks = JoinSet::new();
             for (chunk, part) in parts {
                 let (mount, file) = (Arc::clone(self), Arc::clone(file));
-                tasks.spawn(trace::follow(async move {
+                tasks.spawn(dfs_tasks::erased(trace::follow(async move {
                     mount.punch_chunk(&file, (chunk, cut), part, deadline).await
-                }));
+                })));
             }
             join_all(tasks).await?;
             range.start = next;

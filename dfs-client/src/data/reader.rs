@@ -50,6 +50,8 @@ struct Part {
     length: usize,
 }
 
+type VersionedBlock = (ChunkVersion, Vec<u8>);
+
 impl Mount {
     pub(crate) fn read<'a>(
         self: &'a Arc<Self>,
@@ -243,7 +245,7 @@ impl Mount {
             }
             let (sender, data) = watch::channel(None);
             let (mount, file) = (Arc::clone(self), Arc::clone(&handle.file));
-            tokio::spawn(trace::follow(async move {
+            dfs_tasks::spawn(trace::follow(async move {
                 let deadline = mount.deadline();
                 let gone = sender.closed();
                 tokio::select! {
@@ -376,44 +378,46 @@ impl Mount {
 
     /// Reads blocks as the head has them, each with its version and without padding. At most one
     /// I/O.
-    pub(crate) async fn read_blocks(
-        &self,
-        file: &FileState,
+    pub(crate) fn read_blocks<'a>(
+        &'a self,
+        file: &'a FileState,
         chain: ChainId,
         chunk: ChunkId,
         range: (BlockIndex, u32),
         deadline: Instant,
-    ) -> Result<Vec<(ChunkVersion, Vec<u8>)>> {
-        let latest = self
-            .chunks
-            .read_latest(
-                chain,
-                (file.inode, chunk),
-                range,
-                (file.session, file.write_level),
-                deadline,
-            )
-            .await
-            .and_then(|found| {
-                let plain = open(&file.cipher, chunk, range, &found.runs, &found.payload)?;
-                Ok((found.runs, plain))
-            });
-        let (runs, plain) = match latest {
-            // The head's copy is damaged. Another replica's copy will do: if it is older, the
-            // condition of the write fails.
-            Err(error) if matches!(error.code, ErrorCode::Corrupt | ErrorCode::Internal) => {
-                self.open_blocks(file.reading(), chain, chunk, range, deadline).await?
+    ) -> BoxFuture<'a, Result<Vec<VersionedBlock>>> {
+        Box::pin(async move {
+            let latest = self
+                .chunks
+                .read_latest(
+                    chain,
+                    (file.inode, chunk),
+                    range,
+                    (file.session, file.write_level),
+                    deadline,
+                )
+                .await
+                .and_then(|found| {
+                    let plain = open(&file.cipher, chunk, range, &found.runs, &found.payload)?;
+                    Ok((found.runs, plain))
+                });
+            let (runs, plain) = match latest {
+                // The head's copy is damaged. Another replica's copy will do: if it is older, the
+                // condition of the write fails.
+                Err(error) if matches!(error.code, ErrorCode::Corrupt | ErrorCode::Internal) => {
+                    self.open_blocks(file.reading(), chain, chunk, range, deadline).await?
+                }
+                latest => latest?,
+            };
+            let (first, count) = range;
+            let mut found = vec![(ChunkVersion::NONE, Vec::new()); count as usize];
+            for run in runs.iter().flat_map(|run| run.each_block()) {
+                let at = (run.first.0 - first.0) as usize;
+                let content = &plain[at * BLOCK_SIZE_BYTES..][..run.last_length_bytes as usize];
+                found[at] = (run.version, content.to_vec());
             }
-            latest => latest?,
-        };
-        let (first, count) = range;
-        let mut found = vec![(ChunkVersion::NONE, Vec::new()); count as usize];
-        for run in runs.iter().flat_map(|run| run.each_block()) {
-            let at = (run.first.0 - first.0) as usize;
-            let content = &plain[at * BLOCK_SIZE_BYTES..][..run.last_length_bytes as usize];
-            found[at] = (run.version, content.to_vec());
-        }
-        Ok(found)
+            Ok(found)
+        })
     }
 
     /// Reads and decrypts blocks. If a replica's blocks cannot be decrypted, another replica is

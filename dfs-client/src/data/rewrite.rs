@@ -23,6 +23,7 @@ use dfs_file::acknowledged::{Entry, WrittenRun};
 use dfs_file::blocks::{PlannedRun, plan};
 use dfs_file::fate::{Fate, FoundBlock, Touched, fate, merged, touched};
 use dfs_file::spans::KeptSpans;
+use dfs_net::BoxFuture;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
@@ -170,41 +171,43 @@ impl Mount {
         .map_err(|_| Reason::Closing.into())
     }
 
-    async fn replay(
-        &self,
-        file: &FileState,
+    fn replay<'a>(
+        &'a self,
+        file: &'a FileState,
         chain: ChainId,
         entries: Vec<Entry>,
         cut: CutEpoch,
         deadline: Instant,
-    ) -> Result<()> {
-        let entries = self.drop_cut(file, chain, entries, deadline).await?;
-        let entries = entries.as_slice();
-        let uncut_to = file.inner.lock().uncut_to(entries.iter());
-        let uncut = |chunk, block| uncut_bytes(file, uncut_to, chunk, block);
-        let spans = self.chunks.routing().kept_spans(chain, file.write_level);
-        let replay = Replay {
-            file,
-            chain,
-            touched: touched(entries, uncut, &spans),
-            spans,
-            uncut_to,
-            cut,
-            deadline,
-        };
-        let Some(slabs) = merged(entries, file.inner.lock().dirty().slab_size_bytes) else {
-            return self.look_for(&replay, entries).await;
-        };
-        for slab in slabs.values() {
-            for mut run in plan(&file.layout, &slab.extents) {
-                while !self.replay_run(&replay, &mut run).await? {
-                    if Instant::now() >= deadline {
-                        return Err(Reason::RewriteOvertaken(file.inode).into());
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let entries = self.drop_cut(file, chain, entries, deadline).await?;
+            let entries = entries.as_slice();
+            let uncut_to = file.inner.lock().uncut_to(entries.iter());
+            let uncut = |chunk, block| uncut_bytes(file, uncut_to, chunk, block);
+            let spans = self.chunks.routing().kept_spans(chain, file.write_level);
+            let replay = Replay {
+                file,
+                chain,
+                touched: touched(entries, uncut, &spans),
+                spans,
+                uncut_to,
+                cut,
+                deadline,
+            };
+            let Some(slabs) = merged(entries, file.inner.lock().dirty().slab_size_bytes) else {
+                return self.look_for(&replay, entries).await;
+            };
+            for slab in slabs.values() {
+                for mut run in plan(&file.layout, &slab.extents) {
+                    while !self.replay_run(&replay, &mut run).await? {
+                        if Instant::now() >= deadline {
+                            return Err(Reason::RewriteOvertaken(file.inode).into());
+                        }
                     }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Sends again what is missing of a run. Returns `false` if another mount wrote to one of the

@@ -10,6 +10,7 @@ use dfs_common::wire::clones::{BaseAge, BaseRequest, Share};
 use dfs_common::wire::namespace::{Caller, NamespaceChange, NamespaceOp};
 use dfs_common::wire::storage::RunsWanted;
 use dfs_common::{BlockIndex, ChunkIndex, Level, Result};
+use dfs_net::BoxFuture;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
@@ -48,44 +49,46 @@ fn is_shareable(source: &FileState, target: &FileState, range: &Range<u64>, shar
 
 impl Mount {
     /// Returns the end of what is shared. `None`: the range has to be copied.
-    pub(crate) async fn share(
-        self: &Arc<Self>,
+    pub(crate) fn share<'a>(
+        self: &'a Arc<Self>,
         caller: Caller,
-        (source, target): (&Arc<FileState>, &Arc<FileState>),
+        (source, target): (&'a Arc<FileState>, &'a Arc<FileState>),
         range: Range<u64>,
         sharing: Sharing,
-    ) -> Result<Option<u64>> {
-        let within = || range.start..range.end.min(source.inner.lock().length());
-        if !is_shareable(source, target, &within(), sharing) {
-            return Ok(None);
-        }
-        let deadline = self.deadline();
-        if source.inode.snapshot().is_none() {
-            self.flush(source, deadline).await?;
-            self.fsync(source, SyncScope::Data, deadline).await?;
-        }
-        let (range, cut) = (within(), source.inner.lock().cut());
-        let base = match self.durable_base(source, target, BaseAge::Earlier, deadline).await? {
-            None => self.durable_base(source, target, BaseAge::New, deadline).await?,
-            earlier => earlier,
-        };
-        // A cut may have removed what the base is said to have.
-        self.refresh(source, deadline).await?;
-        let Some(base) = base.filter(|_| source.inner.lock().cut() == cut && !cut.is_cutting()) else {
-            return Ok(None);
-        };
-        let share = Share {
-            base,
-            key: target.cipher.wrap_base(&source.cipher)?,
-            range: range.clone(),
-            cut,
-            mtime: self.session.file_clock.now(),
-        };
-        let appended = self
-            .between_callbacks(target, deadline, self.append_base(caller, target, share, deadline))
-            .await;
-        self.kernel_pages.forget(target.inode, range.end);
-        appended.map(|()| Some(range.end))
+    ) -> BoxFuture<'a, Result<Option<u64>>> {
+        Box::pin(async move {
+            let within = || range.start..range.end.min(source.inner.lock().length());
+            if !is_shareable(source, target, &within(), sharing) {
+                return Ok(None);
+            }
+            let deadline = self.deadline();
+            if source.inode.snapshot().is_none() {
+                self.flush(source, deadline).await?;
+                self.fsync(source, SyncScope::Data, deadline).await?;
+            }
+            let (range, cut) = (within(), source.inner.lock().cut());
+            let base = match self.durable_base(source, target, BaseAge::Earlier, deadline).await? {
+                None => self.durable_base(source, target, BaseAge::New, deadline).await?,
+                earlier => earlier,
+            };
+            // A cut may have removed what the base is said to have.
+            self.refresh(source, deadline).await?;
+            let Some(base) = base.filter(|_| source.inner.lock().cut() == cut && !cut.is_cutting()) else {
+                return Ok(None);
+            };
+            let share = Share {
+                base,
+                key: target.cipher.wrap_base(&source.cipher)?,
+                range: range.clone(),
+                cut,
+                mtime: self.session.file_clock.now(),
+            };
+            let appended = self
+                .between_callbacks(target, deadline, self.append_base(caller, target, share, deadline))
+                .await;
+            self.kernel_pages.forget(target.inode, range.end);
+            appended.map(|()| Some(range.end))
+        })
     }
 
     /// `None`: the group has named an earlier base, and the source was written to since.

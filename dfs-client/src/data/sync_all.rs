@@ -78,7 +78,7 @@ impl Mount {
             due
         };
         let mount = Arc::clone(self);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             if let Err(error) = contained(mount.sync_due(due, mount.deadline())).await {
                 tracing::debug!("a sync in the background failed, and will be tried again: {error}");
             }
@@ -86,23 +86,31 @@ impl Mount {
         });
     }
 
-    async fn sync_due(self: &Arc<Self>, due: Vec<(Level, ChainId, UnsyncedWrites)>, deadline: Instant) -> Result<()> {
-        let mut tasks = JoinSet::new();
-        for (level, chain, writes) in due {
-            let mount = Arc::clone(self);
-            tasks.spawn(async move { mount.sync_for_all(level, chain, &writes, deadline).await });
-        }
-        join_all(tasks).await?;
-        let files: Vec<_> = {
-            let mut files = self.files.lock();
-            let background = self.background.lock();
-            files.drop_synced_of_closed(|level, chain| background.durable(level, chain));
-            files.open.values().cloned().collect()
-        };
-        for file in files {
-            self.drop_synced(&file, &mut file.inner.lock());
-        }
-        Ok(())
+    fn sync_due(
+        self: &Arc<Self>,
+        due: Vec<(Level, ChainId, UnsyncedWrites)>,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let mut tasks = JoinSet::new();
+            for (level, chain, writes) in due {
+                let mount = Arc::clone(self);
+                tasks.spawn(dfs_tasks::erased(async move {
+                    mount.sync_for_all(level, chain, &writes, deadline).await
+                }));
+            }
+            join_all(tasks).await?;
+            let files: Vec<_> = {
+                let mut files = self.files.lock();
+                let background = self.background.lock();
+                files.drop_synced_of_closed(|level, chain| background.durable(level, chain));
+                files.open.values().cloned().collect()
+            };
+            for file in files {
+                self.drop_synced(&file, &mut file.inner.lock());
+            }
+            Ok(())
+        })
     }
 
     async fn sync_for_all(

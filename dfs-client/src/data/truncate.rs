@@ -357,11 +357,18 @@ impl Mount {
     /// Removes what lies beyond the end, or finishes a cut that another mount began and does not
     /// finish. Returns `false` if others have cut the file since epoch `seen`, so that it has to be
     /// checked again.
-    async fn cut_garbage(self: &Arc<Self>, file: &Arc<FileState>, seen: CutEpoch, deadline: Instant) -> Result<bool> {
-        match self.cut_once(file, SYSTEM, Cut::Garbage(seen), deadline).await {
-            Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => Ok(false),
-            outcome => outcome.map(|_| true),
-        }
+    fn cut_garbage<'a>(
+        self: &'a Arc<Self>,
+        file: &'a Arc<FileState>,
+        seen: CutEpoch,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            match self.cut_once(file, SYSTEM, Cut::Garbage(seen), deadline).await {
+                Err(error) if error.code == ErrorCode::StaleCut && Instant::now() < deadline => Ok(false),
+                outcome => outcome.map(|_| true),
+            }
+        })
     }
 
     /// Makes one complete cut. Fails with `StaleCut` if another mount begins one in the meantime,
@@ -477,9 +484,9 @@ impl Mount {
         let mut tasks = JoinSet::new();
         if within > 0 {
             let (mount, file) = (Arc::clone(self), Arc::clone(file));
-            tasks.spawn(trace::follow(async move {
+            tasks.spawn(dfs_tasks::erased(trace::follow(async move {
                 mount.cut_chunk(&file, boundary, within, cut, deadline).await
-            }));
+            })));
         }
         let whole =
             before.map(|before| (layout.chunk_of(before.saturating_sub(1)).0 + 1).saturating_sub(first_whole.0));
@@ -487,21 +494,21 @@ impl Mount {
             Some(whole) => {
                 for index in first_whole.0..first_whole.0 + whole {
                     let (mount, file) = (Arc::clone(self), Arc::clone(file));
-                    tasks.spawn(trace::follow(async move {
+                    tasks.spawn(dfs_tasks::erased(trace::follow(async move {
                         let chunk = (ChunkIndex(index), cut);
                         mount
                             .cut_mutation(&file, chunk, &Mutation::Remove, Bytes::new(), deadline)
                             .await
                             .map(|_| ())
-                    }));
+                    })));
                 }
             }
             None => {
                 for chain in self.chains(&file.layout, deadline).await? {
                     let (mount, file) = (Arc::clone(self), Arc::clone(file));
-                    tasks.spawn(trace::follow(async move {
+                    tasks.spawn(dfs_tasks::erased(trace::follow(async move {
                         mount.remove_range(&file, chain, (first_whole, cut), deadline).await
-                    }));
+                    })));
                 }
             }
         }

@@ -84,7 +84,7 @@ impl FileSystem {
     /// Connects with the `cluster.toml` that `dfs mount --cluster` would take.
     pub async fn connect(file: impl AsRef<Path>) -> io::Result<Self> {
         let (file, path) = (file.as_ref(), file.as_ref().to_owned());
-        let options = tokio::task::spawn_blocking(move || load_options(&path)).await??;
+        let options = dfs_tasks::spawn_blocking(move || load_options(&path)).await??;
         Ok(Client::connect(options).await.map_err(at(file))?.into())
     }
 

@@ -49,7 +49,7 @@ pub trait KernelCache: Send + Sync {
     {
         Box::pin(async move {
             if what.drops_pages {
-                let _ = tokio::task::spawn_blocking(move || self.drop_pages(inode)).await;
+                let _ = dfs_tasks::spawn_blocking(move || self.drop_pages(inode)).await;
             }
         })
     }

@@ -224,5 +224,5 @@ async fn drop_attributes(kernel: &Arc<dyn KernelCache>, inodes: BTreeMap<InodeId
         unknown.retain(|&inode, _| !kernel.drop_attributes(inode));
         unknown
     };
-    tokio::task::spawn_blocking(drop).await.unwrap_or(inodes)
+    dfs_tasks::spawn_blocking(drop).await.unwrap_or(inodes)
 }

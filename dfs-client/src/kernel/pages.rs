@@ -56,7 +56,7 @@ impl PageCache for Kernel {
         Box::pin(async move {
             let Some(cache) = self.cache.get().cloned() else { return };
             let find = move || processes.iter().flat_map(|&process| cache.mapped_by(process)).collect();
-            let found = tokio::time::timeout_at(mount.deadline(), tokio::task::spawn_blocking(find)).await;
+            let found = tokio::time::timeout_at(mount.deadline(), dfs_tasks::spawn_blocking(find)).await;
             let mut mapped: BTreeSet<InodeId> = found.ok().and_then(std::result::Result::ok).unwrap_or_default();
             mapped.extend(file);
             for file in mapped.into_iter().filter_map(|inode| mount.open_file(inode)) {
@@ -163,7 +163,7 @@ impl Kernel {
             length_bytes,
         };
         let (inode, file) = (file.inode, Arc::clone(file));
-        let refreshed = tokio::spawn(async move {
+        let refreshed = dfs_tasks::spawn(async move {
             kernel.refresh(inode, what).await;
             if let Some(page_drop) = page_drop {
                 file.inner.lock().watch_mut().end_drop(page_drop);

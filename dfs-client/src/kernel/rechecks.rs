@@ -42,7 +42,7 @@ impl Kernel {
             let watch = inner.watch();
             (watch.checked_as_of, !watch.has_pages())
         });
-        tokio::spawn(async move { self.recheck_all(&mount, open).await });
+        dfs_tasks::spawn(async move { self.recheck_all(&mount, open).await });
     }
 
     pub(super) async fn recheck_if_doubtful(&self, mount: &Mount, file: &Arc<FileState>) {
@@ -73,7 +73,7 @@ impl Kernel {
             };
             let (kernel, mount) = (Arc::clone(self), Arc::clone(mount));
             // One file whose writer or chain is away must not hold up the others.
-            let check = tokio::spawn(async move { kernel.recheck(&mount, &file).await });
+            let check = dfs_tasks::spawn(async move { kernel.recheck(&mount, &file).await });
             let _ = tokio::time::timeout(PATIENCE, check).await;
             if needs_request {
                 tokio::time::sleep(BETWEEN_FILES).await;

@@ -207,7 +207,7 @@ impl Quorum {
                 )
             };
             for poll in polls {
-                tokio::spawn(Arc::clone(self).poll(poll));
+                dfs_tasks::spawn(Arc::clone(self).poll(poll));
             }
             if let Some(answer) = answer {
                 self.with_leases(|_| ());

@@ -74,7 +74,7 @@ impl Session {
         *present = recalls.pause.map(|pause| {
             let (this, buffers, ended) = (Arc::clone(self), Arc::clone(buffers), CancellationToken::new());
             let guard = ended.clone().drop_guard();
-            tokio::spawn(async move {
+            dfs_tasks::spawn(async move {
                 let until = Instant::now() + Duration::from_millis(PAUSE_MAX_MS);
                 let paused = this.stay_paused(buffers, (session, pause), until);
                 let _ = timeout_at(until, ended.run_until_cancelled(paused)).await;
@@ -86,7 +86,7 @@ impl Session {
     async fn stay_paused<B: Buffers>(&self, buffers: Arc<B>, (session, pause): (SessionId, PauseId), until: Instant) {
         let _closed = self.pause.gate.write().await;
         // A commit must not be dropped halfway when the pause ends.
-        let settled = tokio::spawn(async move { planted::is(Bug::PauseUnflushed) || buffers.settle(until).await });
+        let settled = dfs_tasks::spawn(async move { planted::is(Bug::PauseUnflushed) || buffers.settle(until).await });
         let request = MetaRequest::Paused(Paused {
             session,
             pause,

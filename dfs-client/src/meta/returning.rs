@@ -27,7 +27,7 @@ impl Session {
                 continue;
             };
             let (session, buffers) = (Arc::clone(self), Arc::clone(buffers));
-            tokio::spawn(async move {
+            dfs_tasks::spawn(async move {
                 let inodes = recalls.iter().map(|recall| recall.inode).collect();
                 let unleased: Vec<_> = recalls.iter().filter(|it| !it.keeps_cache).map(|it| it.inode).collect();
                 let hold = Hold { session: id, epoch };

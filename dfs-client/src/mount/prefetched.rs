@@ -116,7 +116,7 @@ impl Prefetched {
         let (was_read, table) = (false, Arc::clone(self));
         self.segments.lock().insert(id, Segment { calm, data, was_read });
         let fetch = Box::pin(fetch);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             let _room = room;
             // The channel closes when the segment is removed and nobody reads it.
             sender.send_replace(Some(fetch.await));

@@ -4,7 +4,7 @@
 //! A message is a bincode header (these types) and a payload of raw bytes (ciphertext and seals),
 //! so that bulk data is never copied through the codec. Messages only ever gain variants at the
 //! end, because the release before must understand the others. It answers a request that it does
-//! not know with `BadMessage`. docs/guides/upgrading.md has the rules.
+//! not know with `BadMessage`. docs/internals/compatibility.md has the rules.
 
 mod access;
 mod attributes;
@@ -15,6 +15,8 @@ pub mod byzantine;
 pub mod callback;
 mod change;
 pub mod clones;
+#[doc(hidden)]
+pub mod compiled;
 mod disk_room;
 pub mod feed;
 mod file_attributes;
@@ -56,7 +58,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterId, Incarnation};
 
 /// Version of every message in this module.
-pub const PROTOCOL_VERSION: u32 = 36;
+pub const PROTOCOL_VERSION: u32 = 37;
 
 /// ALPN of a connection. It does not include the version, which the peers negotiate with [`Hello`].
 pub const ALPN: &[u8] = b"dfs";
@@ -73,7 +75,7 @@ impl Protocols {
     /// Each release also speaks the protocol of the one before, so that a cluster can be upgraded
     /// one server at a time.
     pub const OURS: Self = Self {
-        oldest: 35,
+        oldest: 36,
         newest: PROTOCOL_VERSION,
     };
 

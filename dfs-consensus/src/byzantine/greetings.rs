@@ -169,3 +169,9 @@ impl Greetings {
         }
     }
 }
+
+#[cfg(test)]
+#[test]
+fn messages_of_releases_keep_their_bytes() {
+    dfs_fuzz::golden::<Greeting>("byzantine-greeting");
+}

@@ -325,7 +325,7 @@ impl Journal {
             self.indexes.drain(..count);
             self.first_height = height;
             let log = self.log.clone();
-            tokio::task::spawn_blocking(move || log.purge(log_id(upto)));
+            dfs_tasks::spawn_blocking(move || log.purge(log_id(upto)));
         }
     }
 }

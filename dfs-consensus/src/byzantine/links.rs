@@ -60,7 +60,7 @@ impl Links {
     ) -> Self {
         let link = |to| {
             let (queue, queued) = mpsc::channel(QUEUED_MAX);
-            tokio::spawn(
+            dfs_tasks::spawn(
                 stop.clone()
                     .run_until_cancelled_owned(keep_sending(Arc::clone(transport), to, queued)),
             );
@@ -99,8 +99,8 @@ impl Links {
             return;
         };
         let (log, transport) = (log.clone(), Arc::clone(&self.transport));
-        tokio::spawn(async move {
-            match tokio::task::spawn_blocking(move || read_decisions(&log, from, &indexes)).await {
+        dfs_tasks::spawn(async move {
+            match dfs_tasks::spawn_blocking(move || read_decisions(&log, from, &indexes)).await {
                 Ok(Ok(decisions)) => {
                     let messages: Vec<_> = decisions.into_iter().map(Message::Decided).chain([status]).collect();
                     if let Ok(body) = codec::encode(&messages) {
@@ -115,4 +115,10 @@ impl Links {
             drop(place);
         });
     }
+}
+
+#[cfg(test)]
+#[test]
+fn messages_of_releases_keep_their_bytes() {
+    dfs_fuzz::golden::<Message>("byzantine-message");
 }

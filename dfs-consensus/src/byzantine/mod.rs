@@ -87,7 +87,7 @@ impl ByzantineConsensus {
                 Arc::new(Keyring::new(&credentials).map_err(stopped)?),
             );
             let opening = (Arc::clone(&options), Arc::clone(&machine));
-            let opened = tokio::task::spawn_blocking(move || Journal::open(&opening.0, &*opening.1));
+            let opened = dfs_tasks::spawn_blocking(move || Journal::open(&opening.0, &*opening.1));
             let (journal, snapshots, resumed) = opened.await.map_err(stopped)??;
 
             let stop = CancellationToken::new();
@@ -110,15 +110,15 @@ impl ByzantineConsensus {
                 Arc::clone(&transfer),
             );
             let task = Task::new(parts, (group, resumed), (journal, links), (leads, publish));
-            tokio::spawn(task.run(inbox, stop.clone()));
+            dfs_tasks::spawn(task.run(inbox, stop.clone()));
             for other in others() {
-                tokio::spawn(
+                dfs_tasks::spawn(
                     stop.clone()
                         .run_until_cancelled_owned(Arc::clone(&greetings).keep_greeting(other)),
                 );
             }
             let catching_up = Arc::clone(&transfer).keep_up(Arc::clone(&greetings), progress.clone(), events.clone());
-            tokio::spawn(stop.clone().run_until_cancelled_owned(catching_up));
+            dfs_tasks::spawn(stop.clone().run_until_cancelled_owned(catching_up));
 
             let shares = others()
                 .map(|other| (other, Arc::new(Semaphore::new(OF_ONE_MAX))))

@@ -106,7 +106,7 @@ impl Task {
         self.leadership.send_replace(Leadership::default());
         let log = self.journal.log.clone();
         drop(self);
-        let _ = tokio::task::spawn_blocking(move || log.close()).await;
+        let _ = dfs_tasks::spawn_blocking(move || log.close()).await;
     }
 
     async fn work(&mut self, events: &mut mpsc::Receiver<Event>) -> Result<(), ConsensusError> {

@@ -95,7 +95,7 @@ impl Transfer {
             return;
         };
         let (this, (begun, has_begun)) = (Arc::clone(self), oneshot::channel());
-        tokio::task::spawn_blocking(move || {
+        dfs_tasks::spawn_blocking(move || {
             let built = this
                 .snapshots
                 .build(&Announced(&*this.machine, Mutex::new(Some(begun))));
@@ -121,7 +121,7 @@ impl Transfer {
                 .read_exact_at(&mut part, offset)
                 .map(|()| part)
         };
-        Ok(tokio::task::spawn_blocking(read)
+        Ok(dfs_tasks::spawn_blocking(read)
             .await
             .ok()
             .and_then(Result::ok)
@@ -135,7 +135,7 @@ impl Transfer {
         events: mpsc::Sender<Event>,
     ) {
         let this = Arc::clone(&self);
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || this.offer_newest()).await {
+        if let Ok(Err(error)) = dfs_tasks::spawn_blocking(move || this.offer_newest()).await {
             tracing::warn!(%error, "this server cannot offer its snapshot to others");
         }
         // Each attempt begins with another server, since a liar may be slow on purpose.
@@ -182,7 +182,7 @@ impl Transfer {
         file.flush().await.map_err(LogError::io("writing", path))?;
         file.sync_all().await.map_err(LogError::io("syncing", path))?;
         let (this, path) = (Arc::clone(self), path.to_owned());
-        let found = tokio::task::spawn_blocking(move || this.describe(&path))
+        let found = dfs_tasks::spawn_blocking(move || this.describe(&path))
             .await
             .map_err(stopped)??;
         if found != Some(offer) {
@@ -200,6 +200,6 @@ impl Transfer {
             this.snapshots.import(&path, &meta, &*this.machine)?;
             Ok(this.offer_newest()?)
         };
-        tokio::task::spawn_blocking(install).await.map_err(stopped)?
+        dfs_tasks::spawn_blocking(install).await.map_err(stopped)?
     }
 }

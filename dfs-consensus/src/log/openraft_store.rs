@@ -36,7 +36,7 @@ fn failed(subject: ErrorSubject<u64>, verb: ErrorVerb, error: &LogError) -> Stor
 async fn blocking<R: Send + 'static>(
     work: impl FnOnce() -> Result<R, LogError> + Send + 'static,
 ) -> Result<R, LogError> {
-    tokio::task::spawn_blocking(work)
+    dfs_tasks::spawn_blocking(work)
         .await
         .unwrap_or_else(|error| Err(LogError::Poisoned(Cause::context("a log task ended early", error))))
 }

@@ -58,7 +58,7 @@ impl Handlers {
         for (inode, _) in handover.client.files() {
             let client = self.client.clone();
             let refresh = async move { client.refresh_kernel(inode).await };
-            self.requests.within(|| tokio::spawn(refresh));
+            self.requests.within(|| dfs_tasks::spawn(refresh));
         }
     }
 }

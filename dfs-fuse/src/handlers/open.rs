@@ -182,7 +182,7 @@ impl Opener {
         if attributes.length_bytes > 0 {
             let client = self.answers.client.clone();
             // It waits for the answer by itself.
-            tokio::spawn(async move { client.refresh_kernel(inode).await });
+            dfs_tasks::spawn(async move { client.refresh_kernel(inode).await });
         }
         opened
     }

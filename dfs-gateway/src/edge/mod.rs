@@ -137,7 +137,7 @@ impl Edge {
             room: Arc::new(Semaphore::new(ROOM_KIB)),
         });
         let weak = Arc::downgrade(&edge);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             while weak.upgrade().map(|edge| edge.sweep()).is_some() {
                 tokio::time::sleep(SWEEP_EVERY).await;
             }
@@ -171,7 +171,7 @@ impl Edge {
             .lock()
             .extract_if(|_, slot| slot.used.elapsed() > IDLE && slot.is_unused())
         {
-            tokio::spawn(slot.close());
+            dfs_tasks::spawn(slot.close());
         }
     }
 
@@ -294,7 +294,7 @@ impl Edge {
                 .filter(|(_, slot)| slot.is_unused() && (!gives_own || slot.user == user))
                 .min_by_key(|(_, slot)| slot.used)
                 .map(|(&token, _)| token);
-            tokio::spawn(
+            dfs_tasks::spawn(
                 oldest
                     .and_then(|oldest| all.remove(&oldest))
                     .ok_or(ErrorCode::Overloaded)?

@@ -252,7 +252,7 @@ impl Drop for Bounded {
             .take()
             .filter(|it| !it.is_end_stream() && !self.is_withheld.load(Ordering::Relaxed))
         {
-            tokio::spawn(timeout(DISCARD_TIME, async move {
+            dfs_tasks::spawn(timeout(DISCARD_TIME, async move {
                 while let Some(Ok(_)) = incoming.frame().await {}
             }));
         }

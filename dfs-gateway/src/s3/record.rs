@@ -1,4 +1,5 @@
-//! What S3 knows of an object besides its file: one extended attribute, in JSON (docs/internals/formats.md).
+//! What S3 knows of an object besides its file: one extended attribute, in JSON
+//! (docs/internals/formats.md).
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;

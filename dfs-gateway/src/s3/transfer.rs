@@ -285,7 +285,7 @@ impl Source {
             .into());
         }
         let (sender, mut pieces) = tokio::sync::mpsc::channel(1);
-        tokio::spawn(dfs_tasks::trace::follow(async move {
+        dfs_tasks::spawn(dfs_tasks::trace::follow(async move {
             let (_room, mut next) = (room, Ok(first));
             loop {
                 let is_last = next.is_err() || range.is_empty();

@@ -91,7 +91,7 @@ impl KeyService {
             dfs_crypto::file::replace(&path, &bytes).map_err(|error| KeyError::BackupFile(path, error))?;
             Ok(Some(header))
         };
-        Ok(tokio::task::spawn_blocking(write)
+        Ok(dfs_tasks::spawn_blocking(write)
             .await
             .map_err(|_| KeyError::Unexpected)??)
     }

@@ -51,7 +51,7 @@ impl KeyService {
             vault: vault.as_changes().collect(),
         };
         let seal = move || Ok((header.clone(), Backup::seal(header, &contents)?));
-        tokio::task::spawn_blocking(seal)
+        dfs_tasks::spawn_blocking(seal)
             .await
             .map_err(|_| KeyError::Unexpected)?
     }

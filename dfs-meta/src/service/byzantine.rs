@@ -26,7 +26,7 @@ impl Colleagues for GroupLeader {
         self.hear(servers);
         for &server in servers.keys() {
             let (this, request) = (Arc::clone(&self), Arc::clone(&request));
-            tokio::spawn(async move { this.ask_one::<MetaResponse>(server, &*request, TELL_DEADLINE).await });
+            dfs_tasks::spawn(async move { this.ask_one::<MetaResponse>(server, &*request, TELL_DEADLINE).await });
         }
     }
 }

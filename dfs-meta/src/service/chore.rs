@@ -49,3 +49,9 @@ impl Shared {
         }
     }
 }
+
+#[cfg(test)]
+#[test]
+fn messages_of_releases_keep_their_bytes() {
+    dfs_fuzz::golden::<Chore>("byzantine-chore");
+}

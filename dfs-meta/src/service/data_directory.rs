@@ -10,11 +10,12 @@ use dfs_disk::directory::{LOCK_FILE, LockedDirectory, NODE_FILE, Unusable};
 use super::error::StartError;
 
 /// Covers everything in the directory: its layout, the log's commands and the rows. To change any
-/// of that, append an upgrade (docs/guides/upgrading.md).
+/// of that, append an upgrade (docs/internals/compatibility.md).
 const CURRENT: Format<'_> = Format {
     oldest: 14,
     upgrades: &[
-        // 15 to 25 only add commands and rows, which an older program must not meet.
+        // 15 to 26 only add commands and rows, which an older program must not meet.
+        &[],
         &[],
         &[],
         &[],

@@ -79,7 +79,7 @@ impl Endorsing {
             self.proposals.retain(|_, it| it.version.is_none());
             let shared = Arc::clone(shared);
             self.settling = Some(Proposal {
-                task: tokio::spawn(async move { shared.settle().await }),
+                task: dfs_tasks::spawn(async move { shared.settle().await }),
                 version: None,
             });
             return;
@@ -113,7 +113,7 @@ impl Endorsing {
                 None => CommandKind::Cluster(events),
             };
             Proposal {
-                task: tokio::spawn(async move { drop(shared.propose(command, DEADLINE).await) }),
+                task: dfs_tasks::spawn(async move { drop(shared.propose(command, DEADLINE).await) }),
                 version,
             }
         });

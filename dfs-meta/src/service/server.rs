@@ -164,7 +164,7 @@ impl MetaServer {
         self.endpoint.require_protocol(PROTOCOL_VERSION);
         let data = Arc::clone(&self.data);
         // A disk that fails is noticed by the log.
-        matches!(tokio::task::spawn_blocking(move || data.finalize()).await, Ok(Ok(())))
+        matches!(dfs_tasks::spawn_blocking(move || data.finalize()).await, Ok(Ok(())))
     }
 
     async fn close(&self) {
@@ -178,7 +178,7 @@ impl MetaServer {
         self.endpoint.close().await;
         let store = Arc::clone(&self.store);
         // The log already makes commands durable. This makes the next start quick.
-        match tokio::task::spawn_blocking(move || {
+        match dfs_tasks::spawn_blocking(move || {
             store.drain()?;
             store.below().flush()?;
             store.below().digest()
@@ -254,10 +254,12 @@ async fn start(options: MetaOptions) -> Result<MetaServer, StartError> {
         shared: Arc::clone(&shared),
     });
     let (serving, until) = (base.endpoint.clone(), stop.clone());
-    tasks.spawn(async move { serving.serve(service, until).await });
-    tasks.spawn(stop.clone().run_until_cancelled_owned(watch_room(Arc::clone(&room))));
+    tasks.spawn(dfs_tasks::erased(async move { serving.serve(service, until).await }));
+    tasks.spawn(dfs_tasks::erased(
+        stop.clone().run_until_cancelled_owned(watch_room(Arc::clone(&room))),
+    ));
     let founding = super::cluster::upgrade::finalize_if_new(Arc::clone(&shared));
-    tasks.spawn(stop.clone().run_until_cancelled_owned(founding));
+    tasks.spawn(dfs_tasks::erased(stop.clone().run_until_cancelled_owned(founding)));
     let (endpoint, file) = (base.endpoint.clone(), data.history());
     super::tasks::spawn(&tasks, KeepHistory { endpoint, file }, &shared, &stop);
     info!(%me, address = %base.endpoint.local_address(), "the metadata server is up");
@@ -302,7 +304,7 @@ async fn watch_room(room: Arc<Room>) {
     loop {
         tokio::time::sleep(LOOK_AT_ROOM_EVERY).await;
         let room = Arc::clone(&room);
-        let _ = tokio::task::spawn_blocking(move || room.look()).await;
+        let _ = dfs_tasks::spawn_blocking(move || room.look()).await;
     }
 }
 
@@ -484,7 +486,7 @@ impl Base {
             let state = Applied::open(Arc::clone(&store) as _, hasher, cluster)?;
             Ok((store, Arc::new(state)))
         };
-        match tokio::task::spawn_blocking(opening).await {
+        match dfs_tasks::spawn_blocking(opening).await {
             Ok(opened) => opened.map_err(|e| StartError::State(e.into())),
             Err(e) => Err(StartError::CutOff(e)),
         }

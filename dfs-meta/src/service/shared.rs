@@ -244,7 +244,7 @@ impl Shared {
             return what(&self.state).map_err(Into::into);
         }
         let state = Arc::clone(&self.state);
-        tokio::task::spawn_blocking(move || what(&state).map_err(Into::into))
+        dfs_tasks::spawn_blocking(move || what(&state).map_err(Into::into))
             .await
             .map_err(RequestError::CutOff)?
     }

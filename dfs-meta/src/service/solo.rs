@@ -85,7 +85,7 @@ impl Consensus for SoloEngine {
         let late = self.late.lock().take();
         if let Some(late) = late {
             let (machine, index) = (Arc::clone(&self.machine), Arc::clone(&self.index));
-            tokio::spawn(async move {
+            dfs_tasks::spawn(async move {
                 let _turn = turn;
                 late.notified().await;
                 let _ = Self::order(machine.as_ref(), &index, &command);

@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::greeting::{self, WatchSecret};
 use super::watchers::Watchers;
 use super::{GREETING_TIMEOUT, RETRY, keep_alive};
+use crate::boxed::BoxFuture;
 
 /// Most connections of authenticated watchers. Further watchers notice this process's death only by
 /// its silence.
@@ -115,12 +116,18 @@ fn watchers_max() -> usize {
 }
 
 /// Lets other processes watch this one until `shutdown` is cancelled.
-pub(crate) async fn attend(watched: Arc<Watched>, address: SocketAddr, shutdown: CancellationToken) {
-    let attending = async {
-        let listener = watched.listen(address).await;
-        accept(&listener, &watched).await;
-    };
-    shutdown.run_until_cancelled(attending).await;
+pub(crate) fn attend(
+    watched: Arc<Watched>,
+    address: SocketAddr,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let attending = async {
+            let listener = watched.listen(address).await;
+            accept(&listener, &watched).await;
+        };
+        shutdown.run_until_cancelled(attending).await;
+    })
 }
 
 /// Accepts watchers. Dropping the future closes all connections.

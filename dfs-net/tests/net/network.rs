@@ -278,6 +278,27 @@ async fn strangers_are_refused_with_a_reason() {
     assert_eq!(echo.started.load(Ordering::SeqCst), 0);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_caller_learns_whether_it_is_refused_for_good() {
+    let ca = authority(1);
+    let (server, _) = server(&ca).await;
+    for (role, required, expulsions) in [(Role::Client, 0, 0), (Role::Storage, 1, 1), (Role::Keys, 1, 1)] {
+        // Its protocol is too old, which an upgrade cures.
+        let (credentials, old) = (
+            ca.issue(NodeName::new(role, 7)).unwrap(),
+            Protocols { oldest: 1, newest: 1 },
+        );
+        let caller = Endpoint::bind_speaking(old, &credentials, local(), Incarnation(1))
+            .await
+            .unwrap();
+        server.require(caller.name(), dfs_common::CertificateIssue(required));
+        let peer = caller.peer(META_1, server.local_address());
+        let answer = peer.call::<_, String>(Lane::Control, &"hello", &[], 5 * SECOND).await;
+        assert_eq!(Error::from(answer.unwrap_err()).code, ErrorCode::Unauthorized);
+        assert_eq!(caller.expulsions(), expulsions, "{role}");
+    }
+}
+
 #[test]
 fn a_dead_peer_fails_what_waits_for_it() {
     let ca = authority(1);

@@ -32,7 +32,7 @@ fn is_replaced(table: &RoutingTable, node: StorageId) -> bool {
 
 /// Deletes the store that is set aside as soon as it is no longer needed.
 pub(crate) async fn run(node: Arc<Node>, data: PathBuf) {
-    match tokio::task::spawn_blocking(move || aside::sweep(&data)).await {
+    match dfs_tasks::spawn_blocking(move || aside::sweep(&data)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::warn!(%error, "an interrupted deletion of an old store cannot be finished yet"),
         Err(_) => return,
@@ -52,7 +52,7 @@ pub(crate) async fn run(node: Arc<Node>, data: PathBuf) {
             continue;
         }
         let path = aside.path.clone();
-        match tokio::task::spawn_blocking(move || aside::delete(&aside)).await {
+        match dfs_tasks::spawn_blocking(move || aside::delete(&aside)).await {
             Ok(Ok(())) => {
                 tracing::info!(aside = %path.display(), "this node and two others have complete copies again: the store that was set aside is deleted");
                 node.aside.clear();

@@ -21,7 +21,7 @@ pub(crate) async fn run(node: Arc<Node>, data: PathBuf) {
             () = tokio::time::sleep(MEASURE_EVERY) => {}
         }
         let (store, data) = (node.store.clone(), data.clone());
-        let measured = tokio::task::spawn_blocking(move || {
+        let measured = dfs_tasks::spawn_blocking(move || {
             let capacity = capacity_bytes(&data, store.file_bytes())?;
             store.set_capacity(capacity);
             Ok::<_, Error>(())

@@ -43,7 +43,7 @@ pub(super) async fn run(node: Arc<Node>, file: PathBuf, mut saved: Vec<ChunkId>)
         if present != saved {
             let (file, list) = (file.clone(), present.clone());
             // A disk that refuses this is tried again.
-            if let Ok(Ok(())) = tokio::task::spawn_blocking(move || replace_json(&file, &list)).await {
+            if let Ok(Ok(())) = dfs_tasks::spawn_blocking(move || replace_json(&file, &list)).await {
                 saved = present;
             }
         }

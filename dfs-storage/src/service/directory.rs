@@ -20,7 +20,7 @@ const CURRENT: Format<'_> = Format {
 
 const _: () = assert!(
     CURRENT.version() == ChunkStore::FORMAT_VERSION,
-    "a new format needs an upgrade; see docs/guides/upgrading.md"
+    "a new format needs an upgrade; see docs/internals/compatibility.md"
 );
 
 /// A data directory that this process has locked. Dropping it releases the lock.

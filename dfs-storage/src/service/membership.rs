@@ -59,7 +59,7 @@ pub(crate) async fn heartbeats(node: Arc<Node>) {
         }
         under_way.fetch_add(1, Ordering::AcqRel);
         let (node, under_way) = (Arc::clone(&node), Arc::clone(&under_way));
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             beat(&node).await;
             under_way.fetch_sub(1, Ordering::AcqRel);
         });
@@ -135,7 +135,7 @@ pub(crate) async fn follow_name(node: Arc<Node>, host: String) {
         .is_some()
     {
         let (present, name) = (*node.advertised.lock(), host.clone());
-        let resolving = tokio::task::spawn_blocking(move || names::resolve(&name, present.port()));
+        let resolving = dfs_tasks::spawn_blocking(move || names::resolve(&name, present.port()));
         match node.stopping.run_until_cancelled(resolving).await {
             Some(Ok(Ok(found))) => {
                 is_logged = false;
@@ -203,7 +203,7 @@ pub(crate) async fn neighbours(node: Arc<Node>) {
             }
             asking.fetch_add(1, Ordering::AcqRel);
             let (node, table) = (Arc::clone(&node), Arc::clone(&table));
-            tokio::spawn(async move {
+            dfs_tasks::spawn(async move {
                 let question = StorageRequest::NodeStatus;
                 let answer = node
                     .network

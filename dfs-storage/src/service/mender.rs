@@ -92,7 +92,7 @@ impl Reason for Unchecked {
 /// never an empty list: an unchecked chunk must not pass for a sound one.
 async fn bad_blocks(node: &Arc<Node>, chunk: ChunkId) -> Result<std::result::Result<Vec<BlockRun>, StoreError>> {
     let store = node.store.clone();
-    let checked = tokio::task::spawn_blocking(move || store.bad_blocks(chunk)).await;
+    let checked = dfs_tasks::spawn_blocking(move || store.bad_blocks(chunk)).await;
     checked.map_err(|source| Unchecked { chunk, source }.into())
 }
 

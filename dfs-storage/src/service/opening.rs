@@ -99,7 +99,7 @@ pub(super) async fn rebuild(
         Verdict::Stop => return Err(StartError::StoppedWhileCondemned(reason).into()),
     };
     let options = options.clone();
-    tokio::task::spawn_blocking(move || open(&options, held, owner, &reason))
+    dfs_tasks::spawn_blocking(move || open(&options, held, owner, &reason))
         .await
         .map_err(StartError::panicked("replacing the store"))?
 }

@@ -119,7 +119,7 @@ pub(super) async fn begin(node: &Arc<Node>, chain: ChainId, chunk: ChunkId) -> R
     let mut chunks = node.rechecked.lock();
     if let Some(found) = found.filter(|_| chunks.len() < CHUNKS_MAX && chunks.insert(chunk)) {
         let node = Arc::clone(node);
-        tokio::spawn(async move {
+        dfs_tasks::spawn(async move {
             if let Some(Err(error)) = node.stopping.run_until_cancelled(repair(&node, chain, found)).await {
                 tracing::warn!(%chunk, %error, "outvoted by a reader, and not repaired");
             }

@@ -90,20 +90,24 @@ impl Running {
         let damage_list = opened.directory.path().join(damage_file::NAME);
         let damaged = damage_file::load(&node, &damage_list);
         let mut tasks = tokio::task::JoinSet::new();
-        tasks.spawn(membership::heartbeats(Arc::clone(&node)));
-        tasks.spawn(membership::routing(Arc::clone(&node)));
-        tasks.spawn(membership::neighbours(Arc::clone(&node)));
-        tasks.spawn(membership::refusals(Arc::clone(&node)));
-        tasks.spawn(ticks(Arc::clone(&node)));
-        tasks.spawn(upkeep::run(Arc::clone(&node)));
-        tasks.spawn(snapshots::free_removed(Arc::clone(&node)));
-        tasks.spawn(mender::run(Arc::clone(&node)));
-        tasks.spawn(damage_file::run(Arc::clone(&node), damage_list, damaged));
-        tasks.spawn(scrubber::run(Arc::clone(&node)));
-        tasks.spawn(aside_removal::run(
+        tasks.spawn(dfs_tasks::erased(membership::heartbeats(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(membership::routing(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(membership::neighbours(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(membership::refusals(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(ticks(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(upkeep::run(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(snapshots::free_removed(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(mender::run(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(damage_file::run(
+            Arc::clone(&node),
+            damage_list,
+            damaged,
+        )));
+        tasks.spawn(dfs_tasks::erased(scrubber::run(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(aside_removal::run(
             Arc::clone(&node),
             opened.directory.path().to_path_buf(),
-        ));
+        )));
         Ok(Self {
             node,
             _directory: opened.directory,
@@ -128,7 +132,7 @@ impl Running {
         self.node.driver.lease.revoke();
         self.tasks.shutdown().await;
         let store = self.node.store.clone();
-        let closed = tokio::task::spawn_blocking(move || store.close()).await;
+        let closed = dfs_tasks::spawn_blocking(move || store.close()).await;
         drop(self.node);
         if self.sync_thread.is_finished() {
             let _ = self.sync_thread.join();

@@ -92,7 +92,7 @@ async fn check_chunk(node: &Arc<Node>, chunk: ChunkId) {
     let writes = node.writes.begun();
     let start = Instant::now();
     let store = node.store.clone();
-    let checked = tokio::task::spawn_blocking(move || {
+    let checked = dfs_tasks::spawn_blocking(move || {
         let bytes = store.size_bytes(chunk);
         store.bad_blocks(chunk).map(|bad| (bytes, bad))
     });
@@ -131,7 +131,7 @@ async fn check_chunk(node: &Arc<Node>, chunk: ChunkId) {
 /// Checks the store's own files. Damaged ones are rewritten from memory.
 async fn check_files(node: &Arc<Node>) {
     let store = node.store.clone();
-    match tokio::task::spawn_blocking(move || store.check_files()).await {
+    match dfs_tasks::spawn_blocking(move || store.check_files()).await {
         Ok(Ok(rebuilt)) => {
             for what in rebuilt {
                 tracing::error!(what, "damaged on this disk; rewritten");

@@ -61,7 +61,7 @@ impl StorageServer {
         let (credentials, owner) = load_credentials(&options)?;
         // Recovery reads the log, which would block an async worker.
         let for_store = options.clone();
-        let opening = tokio::task::spawn_blocking(move || open_store(&for_store, owner))
+        let opening = dfs_tasks::spawn_blocking(move || open_store(&for_store, owner))
             .await
             .map_err(StartError::panicked("opening the store"))??;
         let incarnation = match &opening {
@@ -96,19 +96,22 @@ impl StorageServer {
         network.notary = super::notary::Notary::of(&options.config, &credentials)?;
         let mut running = Running::start(opened, owner.id, advertised, network, options.scrub_bytes_per_s)?;
         if options.capacity_bytes.is_none() {
-            running.tasks.spawn(capacity::run(Arc::clone(&running.node), data));
-        }
-        if let Some(host) = options.config.node.as_ref().and_then(|node| node.host.clone()) {
             running
                 .tasks
-                .spawn(super::membership::follow_name(Arc::clone(&running.node), host));
+                .spawn(dfs_tasks::erased(capacity::run(Arc::clone(&running.node), data)));
+        }
+        if let Some(host) = options.config.node.as_ref().and_then(|node| node.host.clone()) {
+            running.tasks.spawn(dfs_tasks::erased(super::membership::follow_name(
+                Arc::clone(&running.node),
+                host,
+            )));
         }
         let service = Arc::new(StorageService {
             pacing: options.config.pacing(),
             node: Arc::clone(&running.node),
         });
         let closing = CancellationToken::new();
-        let serving = tokio::spawn({
+        let serving = dfs_tasks::spawn({
             let (endpoint, closing) = (endpoint.clone(), closing.clone());
             async move { endpoint.serve(service, closing).await }
         });

@@ -24,7 +24,7 @@ async fn with_store<T: Send + 'static>(
     work: impl FnOnce(&ChunkStore) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T> {
     let store = node.store.clone();
-    let done = tokio::task::spawn_blocking(move || work(&store)).await;
+    let done = dfs_tasks::spawn_blocking(move || work(&store)).await;
     Ok(done.map_err(|_| ErrorCode::Cancelled)??)
 }
 

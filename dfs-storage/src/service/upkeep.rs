@@ -42,7 +42,7 @@ pub(super) async fn run(node: Arc<Node>) {
             })
         };
         let start = std::time::Instant::now();
-        let stepped = tokio::task::spawn_blocking(step).await;
+        let stepped = dfs_tasks::spawn_blocking(step).await;
         if let Ok(Ok(MaintainReport {
             rotten: Some(chunk), ..
         })) = stepped

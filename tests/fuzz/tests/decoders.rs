@@ -16,7 +16,7 @@ use dfs_common::wire::{Hello, Introduction, Lane};
 use dfs_common::{ClusterId, InodeId, NodeName, Role, SessionId, Timestamp, codec};
 use dfs_crypto::token::{self, Claims, Confirmation, issuer};
 use dfs_crypto::{CertificateAuthority, Credentials, KeyBinding, Keyring, RootKey, Verifier, identity_of};
-use dfs_fuzz::{Fuzzer, decoder, no_checksums};
+use dfs_fuzz::{Fuzzer, decoder, golden, no_checksums};
 use dfs_namespace::command::{Command, Outcome};
 use dfs_namespace::store::keys;
 use dfs_namespace::{Counters, DentryRow, HoldRow, InodeRow, LocksRow, OrphanRow, TrashRow, XattrRow};
@@ -54,6 +54,22 @@ fn greetings_and_messages() {
     encoded::<GuestResponse>();
     encoded::<StorageRequest>();
     encoded::<StorageResponse>();
+}
+
+#[test]
+fn messages_of_releases_keep_their_bytes() {
+    golden::<(Hello, Lane)>("hello");
+    golden::<(Hello, Introduction)>("introduction");
+    golden::<dfs_common::Error>("error");
+    golden::<MetaRequest>("meta-request");
+    golden::<MetaResponse>("meta-response");
+    golden::<KeyRequest>("key-request");
+    golden::<KeyResponse>("key-response");
+    golden::<GuestRequest>("guest-request");
+    golden::<GuestResponse>("guest-response");
+    golden::<StorageRequest>("storage-request");
+    golden::<StorageResponse>("storage-response");
+    golden::<Command>("meta-command");
 }
 
 #[test]

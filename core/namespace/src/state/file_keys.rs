@@ -1,4 +1,5 @@
-//! The wrapped keys of files, as the key service reads and replaces them (docs/internals/access.md).
+//! The wrapped keys of files, as the key service reads and replaces them
+//! (docs/internals/access.md).
 //!
 //! A key that is wrapped again is the same key, so neither times nor leases change. Invariant: once
 //! a volume has a floor, no file there gets a key that is wrapped by a lower version. So one scan

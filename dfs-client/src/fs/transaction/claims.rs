@@ -95,7 +95,7 @@ impl Claims {
             is_known: AtomicBool::new(false),
         });
         let own = Arc::clone(&shared);
-        let renewing = tokio::spawn(async move {
+        let renewing = dfs_tasks::spawn(async move {
             while own.begun.elapsed() < LONGEST {
                 tokio::time::sleep(EVERY).await;
                 let granted = own.granted.lock().clone();

@@ -52,38 +52,40 @@ impl Session {
         self.change_by(Route::Any, caller, op, deadline).await
     }
 
-    async fn change_by(
+    fn change_by(
         &self,
         route: Route,
         caller: Caller,
         mut op: NamespaceOp,
         deadline: Instant,
-    ) -> Result<NamespaceChange> {
-        let send = |op| match route {
-            Route::Any => self.change_within(None, caller, op, deadline),
-            Route::Unleased => Box::pin(self.change_unleased(caller, op, deadline)),
-        };
-        if let Some((inode, _)) = op.new_key() {
-            for _ in 0..KEY_RETRIES {
-                let outcome = match self.prepare_keys(inode, deadline).await {
-                    Ok(()) => send(op.clone()).await,
-                    Err(error) => Err(error),
-                };
-                match &outcome {
-                    Err(error) if error.code == ErrorCode::KeyMisbound => {}
-                    Err(error) if error.code == ErrorCode::NoKey => {
-                        self.keys.doubt(self.keys.claim(self.id(), inode).volume);
+    ) -> BoxFuture<'_, Result<NamespaceChange>> {
+        Box::pin(async move {
+            let send = |op| match route {
+                Route::Any => self.change_within(None, caller, op, deadline),
+                Route::Unleased => Box::pin(self.change_unleased(caller, op, deadline)),
+            };
+            if let Some((inode, _)) = op.new_key() {
+                for _ in 0..KEY_RETRIES {
+                    let outcome = match self.prepare_keys(inode, deadline).await {
+                        Ok(()) => send(op.clone()).await,
+                        Err(error) => Err(error),
+                    };
+                    match &outcome {
+                        Err(error) if error.code == ErrorCode::KeyMisbound => {}
+                        Err(error) if error.code == ErrorCode::NoKey => {
+                            self.keys.doubt(self.keys.claim(self.id(), inode).volume);
+                        }
+                        _ => return outcome,
                     }
-                    _ => return outcome,
+                    let directory = self.ask(NamespaceRead::GetAttributes { inode }, deadline).await?;
+                    if let NamespaceAnswer::Attributes(attributes) = directory {
+                        self.keys.note_volume(&attributes);
+                    }
                 }
-                let directory = self.ask(NamespaceRead::GetAttributes { inode }, deadline).await?;
-                if let NamespaceAnswer::Attributes(attributes) = directory {
-                    self.keys.note_volume(&attributes);
-                }
+                self.prepare_keys(inode, deadline).await?;
             }
-            self.prepare_keys(inode, deadline).await?;
-        }
-        send(op).await
+            send(op).await
+        })
     }
 
     /// Like [`Session::change`], but only while that hold lasts. Afterwards it fails with
@@ -219,40 +221,42 @@ impl Session {
 
     /// For a change that leaves nothing out of date here: the leader recalls what this session has
     /// of it, like everybody else's.
-    pub(crate) async fn change_unleased(
+    pub(crate) fn change_unleased(
         &self,
         caller: Caller,
         mut op: NamespaceOp,
         deadline: Instant,
-    ) -> Result<NamespaceChange> {
-        self.ahead.wait_reported(deadline).await?;
-        loop {
-            let turn = self.turn(deadline).await?;
-            let session = turn.life.id;
-            if let Some((directory, key)) = op.new_key() {
-                *key = self.keys.for_unnumbered(session, directory)?;
-            }
-            let request = MetaRequest::Change(self.request(&turn, caller, &op, (None, None)));
-            let answer = self
-                .leader
-                .ask_noting_repeats(&request, deadline, Duration::ZERO, &|| describe(&op))
-                .await?;
-            let outcome = match answer.response {
-                MetaResponse::Change(answer) => answer.outcome,
-                MetaResponse::Failed(error) => Err(error),
-                _ => Err(unexpected("a change")),
-            };
-            match outcome {
-                Err(error) if error.code == ErrorCode::SessionExpired => {
-                    self.renewed(session, deadline).await?;
-                    // The files that a commit names were those of the ended session.
-                    if answer.repeated || op.new_key().is_none() {
-                        return Err(error.context(format!("{}: may or may not have taken effect", describe(&op))));
-                    }
+    ) -> BoxFuture<'_, Result<NamespaceChange>> {
+        Box::pin(async move {
+            self.ahead.wait_reported(deadline).await?;
+            loop {
+                let turn = self.turn(deadline).await?;
+                let session = turn.life.id;
+                if let Some((directory, key)) = op.new_key() {
+                    *key = self.keys.for_unnumbered(session, directory)?;
                 }
-                outcome => return outcome,
+                let request = MetaRequest::Change(self.request(&turn, caller, &op, (None, None)));
+                let answer = self
+                    .leader
+                    .ask_noting_repeats(&request, deadline, Duration::ZERO, &|| describe(&op))
+                    .await?;
+                let outcome = match answer.response {
+                    MetaResponse::Change(answer) => answer.outcome,
+                    MetaResponse::Failed(error) => Err(error),
+                    _ => Err(unexpected("a change")),
+                };
+                match outcome {
+                    Err(error) if error.code == ErrorCode::SessionExpired => {
+                        self.renewed(session, deadline).await?;
+                        // The files that a commit names were those of the ended session.
+                        if answer.repeated || op.new_key().is_none() {
+                            return Err(error.context(format!("{}: may or may not have taken effect", describe(&op))));
+                        }
+                    }
+                    outcome => return outcome,
+                }
             }
-        }
+        })
     }
 
     fn request(

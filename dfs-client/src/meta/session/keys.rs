@@ -6,6 +6,7 @@ use std::time::Duration;
 use dfs_common::wire::namespace::{Attributes, FileAttributes};
 use dfs_common::{ErrorCode, InodeId, Result};
 use dfs_crypto::BlockCipher;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -28,19 +29,21 @@ impl Session {
     }
 
     /// Makes sure that this session has a KEK for new files in a directory.
-    pub(crate) async fn prepare_keys(&self, directory: InodeId, deadline: Instant) -> Result<()> {
-        loop {
-            let session = self.id();
-            let claim = self.keys.claim(session, directory);
-            if !self.keys.is_prepared(claim) {
-                // The key service asks the group about the directory.
-                self.wait_reported(deadline).await?;
+    pub(crate) fn prepare_keys(&self, directory: InodeId, deadline: Instant) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            loop {
+                let session = self.id();
+                let claim = self.keys.claim(session, directory);
+                if !self.keys.is_prepared(claim) {
+                    // The key service asks the group about the directory.
+                    self.wait_reported(deadline).await?;
+                }
+                match self.keys.prepare(claim, deadline).await {
+                    Err(error) if error.code == ErrorCode::SessionExpired => self.renewed(session, deadline).await?,
+                    outcome => return outcome,
+                }
             }
-            match self.keys.prepare(claim, deadline).await {
-                Err(error) if error.code == ErrorCode::SessionExpired => self.renewed(session, deadline).await?,
-                outcome => return outcome,
-            }
-        }
+        })
     }
 
     /// Fetches keys again when a keep-alive says so, until `stop`. After a failure, the next

@@ -36,13 +36,10 @@ pub fn from_environment(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
 }
 
-/// How many seeds a search tries. An unoptimised build is twenty times slower and tries a few.
-pub const fn seeds(optimised: u64) -> u64 {
-    if cfg!(debug_assertions) {
-        optimised.div_ceil(100)
-    } else {
-        optimised
-    }
+/// How many seeds a search tries. The gate, which has debug assertions, tries a tenth.
+pub fn seeds(all: u64) -> u64 {
+    let percent = from_environment("SEEDS_PERCENT", if cfg!(debug_assertions) { 10 } else { 100 });
+    (all * percent).div_ceil(100)
 }
 
 /// A runtime whose clock is paused, and in which the seed decides the order of tasks.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dfs_common::wire::gateway::{Credential, GATEWAY_HOLDER, GatewayAnswer, GatewayRequest, Identity, Proof};
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::{ErrorCode, Reason, Result};
+use dfs_net::BoxFuture;
 
 use super::tokens;
 use crate::service::shared::{Applied, Shared};
@@ -28,29 +29,31 @@ impl Reason for Refusal {
     }
 }
 
-pub(crate) async fn answer(shared: &Arc<Shared>, request: GatewayRequest) -> Result<MetaResponse> {
-    let (term, now_ms) = (shared.consensus.leadership().borrow().term, shared.now_ms());
-    if !matches!(request, GatewayRequest::Borrow(_) | GatewayRequest::Leave(_)) {
-        shared.consensus.read_barrier().await?;
-    }
-    Ok(MetaResponse::Gateway(match request {
-        GatewayRequest::Identify(credential) => GatewayAnswer::Identity(identify(shared, &credential)?),
-        GatewayRequest::Borrow(user) => {
-            let rate = shared.state.rate_limits()?.of(&shared.state.enabled_user(user)?);
-            GatewayAnswer::Loan(shared.gateways.lock().lend((term, now_ms), user, rate))
+pub(crate) fn answer(shared: &Arc<Shared>, request: GatewayRequest) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        let (term, now_ms) = (shared.consensus.leadership().borrow().term, shared.now_ms());
+        if !matches!(request, GatewayRequest::Borrow(_) | GatewayRequest::Leave(_)) {
+            shared.consensus.read_barrier().await?;
         }
-        GatewayRequest::Report(name) if name.len() > NAME_MAX_BYTES => return Err(ErrorCode::NameTooLong.into()),
-        GatewayRequest::Report(name) => {
-            shared.gateways.lock().report(term, now_ms, name);
-            GatewayAnswer::Noted
-        }
-        GatewayRequest::Leave(name) => {
-            shared.gateways.lock().leave(&name);
-            GatewayAnswer::Noted
-        }
-        GatewayRequest::S3Keys => GatewayAnswer::S3Keys(shared.blocking(Applied::s3_keys).await?),
-        GatewayRequest::Limits => GatewayAnswer::Limits(shared.state.rate_limits()?),
-    }))
+        Ok(MetaResponse::Gateway(match request {
+            GatewayRequest::Identify(credential) => GatewayAnswer::Identity(identify(shared, &credential)?),
+            GatewayRequest::Borrow(user) => {
+                let rate = shared.state.rate_limits()?.of(&shared.state.enabled_user(user)?);
+                GatewayAnswer::Loan(shared.gateways.lock().lend((term, now_ms), user, rate))
+            }
+            GatewayRequest::Report(name) if name.len() > NAME_MAX_BYTES => return Err(ErrorCode::NameTooLong.into()),
+            GatewayRequest::Report(name) => {
+                shared.gateways.lock().report(term, now_ms, name);
+                GatewayAnswer::Noted
+            }
+            GatewayRequest::Leave(name) => {
+                shared.gateways.lock().leave(&name);
+                GatewayAnswer::Noted
+            }
+            GatewayRequest::S3Keys => GatewayAnswer::S3Keys(shared.blocking(Applied::s3_keys).await?),
+            GatewayRequest::Limits => GatewayAnswer::Limits(shared.state.rate_limits()?),
+        }))
+    })
 }
 
 fn identify(shared: &Shared, credential: &Credential) -> Result<Identity> {

@@ -13,6 +13,7 @@ use dfs_common::wire::namespace::{NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, MetaId, MetaPlace, NodeName, Reason, Result, SessionId, UserId, VolumeId};
 use dfs_namespace::command::{CommandKind, KeyCommand};
 use dfs_namespace::is_denial;
+use dfs_net::BoxFuture;
 
 use super::tokens;
 use crate::service::ask::Ask;
@@ -49,83 +50,85 @@ impl Reason for Refusal {
     }
 }
 
-pub(crate) async fn answer(
+pub(crate) fn answer(
     shared: &Arc<Shared>,
     server: NodeName,
     request: KeyServerRequest,
     time: Duration,
-) -> Result<KeyServerAnswer> {
-    let range_of = match &request {
-        KeyServerRequest::Permit { claim, .. } => Some(claim.volume),
-        KeyServerRequest::SetFloor { volume, .. } | KeyServerRequest::Issued { volume, .. } => Some(*volume),
-        _ => None,
-    };
-    let done = |()| KeyServerAnswer::Done;
-    let command = match request {
-        KeyServerRequest::Report(report) => return check_in(shared, server, *report, time).await,
-        KeyServerRequest::Census => return machines::census(shared).await.map(KeyServerAnswer::Census),
-        KeyServerRequest::MetaKey(to) => return machines::seal_key(shared, to).map(KeyServerAnswer::MetaKey),
-        KeyServerRequest::Succeed { server: name, place } => {
-            return machines::succeed(shared, server, (name, place), time).await.map(done);
-        }
-        KeyServerRequest::Retire(nodes) => return machines::retire(shared, server, nodes, time).await.map(done),
-        KeyServerRequest::Ranges => {
-            shared.consensus.read_barrier().await?;
-            return shared.blocking(Applied::kek_ranges).await.map(KeyServerAnswer::Ranges);
-        }
-        KeyServerRequest::Issue(name) => {
-            shared.consensus.read_barrier().await?;
-            return shared.state.issue_of(name).map(KeyServerAnswer::Issue);
-        }
-        KeyServerRequest::RefusedGuest(detail) => {
-            shared.denials.guest(server, &Refusal::ByKeyServer(detail).into());
-            return Ok(KeyServerAnswer::Done);
-        }
-        KeyServerRequest::Refused { asker, detail } => {
-            shared.denials.keys(asker, None, &Refusal::ByKeyServer(detail).into());
-            return Ok(KeyServerAnswer::Done);
-        }
-        KeyServerRequest::Claims { asker, token } => {
-            return tokens::claims_for(shared, asker, token)
-                .await
-                .map(KeyServerAnswer::Claims);
-        }
-        KeyServerRequest::Behind(announcement) => return behind(shared, announcement).await,
-        KeyServerRequest::KeyOf(inode) => {
-            shared.consensus.read_barrier().await?;
-            return Ok(KeyServerAnswer::KeyOf(shared.state.key_of(inode)?));
-        }
-        KeyServerRequest::Scan {
-            volume,
-            versions,
-            inodes,
-        } => {
-            shared.consensus.read_barrier().await?;
-            let (files, next) = shared
-                .blocking(move |state| state.wrapped_by(volume, &versions, inodes))
-                .await?;
-            return Ok(KeyServerAnswer::Files { files, next });
-        }
-        KeyServerRequest::Announce => {
-            shared.administer(CommandKind::Keys(KeyCommand::Announce), time).await?;
-            return Ok(KeyServerAnswer::Announced(shared.state.key_announcement()?));
-        }
-        KeyServerRequest::Permit { asker, claim } => {
-            permit(shared, asker, claim, time).await.inspect_err(|error| {
-                if is_denial(error.code) || error.code == ErrorCode::KeyMisbound {
-                    shared.denials.keys(asker, Some(claim.inode), error);
-                }
-            })?;
-            record(asker, KeyEvent::Fetch(claim.volume))
-        }
-        KeyServerRequest::Issued { volume, version } => CommandKind::Keys(KeyCommand::Issued { volume, version }),
-        KeyServerRequest::SetFloor { volume, floor } => CommandKind::Keys(KeyCommand::SetFloor { volume, floor }),
-        KeyServerRequest::Replace(all) if all.len() > FILE_KEYS_MAX => return Err(Refusal::TooMany.into()),
-        KeyServerRequest::Replace(all) => CommandKind::Keys(KeyCommand::Replace(all)),
-    };
-    shared.administer(command, time).await?;
-    range_of.map_or(Ok(KeyServerAnswer::Done), |volume| {
-        Ok(KeyServerAnswer::Range(shared.state.kek_range(volume)?))
+) -> BoxFuture<'_, Result<KeyServerAnswer>> {
+    Box::pin(async move {
+        let range_of = match &request {
+            KeyServerRequest::Permit { claim, .. } => Some(claim.volume),
+            KeyServerRequest::SetFloor { volume, .. } | KeyServerRequest::Issued { volume, .. } => Some(*volume),
+            _ => None,
+        };
+        let done = |()| KeyServerAnswer::Done;
+        let command = match request {
+            KeyServerRequest::Report(report) => return check_in(shared, server, *report, time).await,
+            KeyServerRequest::Census => return machines::census(shared).await.map(KeyServerAnswer::Census),
+            KeyServerRequest::MetaKey(to) => return machines::seal_key(shared, to).map(KeyServerAnswer::MetaKey),
+            KeyServerRequest::Succeed { server: name, place } => {
+                return machines::succeed(shared, server, (name, place), time).await.map(done);
+            }
+            KeyServerRequest::Retire(nodes) => return machines::retire(shared, server, nodes, time).await.map(done),
+            KeyServerRequest::Ranges => {
+                shared.consensus.read_barrier().await?;
+                return shared.blocking(Applied::kek_ranges).await.map(KeyServerAnswer::Ranges);
+            }
+            KeyServerRequest::Issue(name) => {
+                shared.consensus.read_barrier().await?;
+                return shared.state.issue_of(name).map(KeyServerAnswer::Issue);
+            }
+            KeyServerRequest::RefusedGuest(detail) => {
+                shared.denials.guest(server, &Refusal::ByKeyServer(detail).into());
+                return Ok(KeyServerAnswer::Done);
+            }
+            KeyServerRequest::Refused { asker, detail } => {
+                shared.denials.keys(asker, None, &Refusal::ByKeyServer(detail).into());
+                return Ok(KeyServerAnswer::Done);
+            }
+            KeyServerRequest::Claims { asker, token } => {
+                return tokens::claims_for(shared, asker, token)
+                    .await
+                    .map(KeyServerAnswer::Claims);
+            }
+            KeyServerRequest::Behind(announcement) => return behind(shared, announcement).await,
+            KeyServerRequest::KeyOf(inode) => {
+                shared.consensus.read_barrier().await?;
+                return Ok(KeyServerAnswer::KeyOf(shared.state.key_of(inode)?));
+            }
+            KeyServerRequest::Scan {
+                volume,
+                versions,
+                inodes,
+            } => {
+                shared.consensus.read_barrier().await?;
+                let (files, next) = shared
+                    .blocking(move |state| state.wrapped_by(volume, &versions, inodes))
+                    .await?;
+                return Ok(KeyServerAnswer::Files { files, next });
+            }
+            KeyServerRequest::Announce => {
+                shared.administer(CommandKind::Keys(KeyCommand::Announce), time).await?;
+                return Ok(KeyServerAnswer::Announced(shared.state.key_announcement()?));
+            }
+            KeyServerRequest::Permit { asker, claim } => {
+                permit(shared, asker, claim, time).await.inspect_err(|error| {
+                    if is_denial(error.code) || error.code == ErrorCode::KeyMisbound {
+                        shared.denials.keys(asker, Some(claim.inode), error);
+                    }
+                })?;
+                record(asker, KeyEvent::Fetch(claim.volume))
+            }
+            KeyServerRequest::Issued { volume, version } => CommandKind::Keys(KeyCommand::Issued { volume, version }),
+            KeyServerRequest::SetFloor { volume, floor } => CommandKind::Keys(KeyCommand::SetFloor { volume, floor }),
+            KeyServerRequest::Replace(all) if all.len() > FILE_KEYS_MAX => return Err(Refusal::TooMany.into()),
+            KeyServerRequest::Replace(all) => CommandKind::Keys(KeyCommand::Replace(all)),
+        };
+        shared.administer(command, time).await?;
+        range_of.map_or(Ok(KeyServerAnswer::Done), |volume| {
+            Ok(KeyServerAnswer::Range(shared.state.kek_range(volume)?))
+        })
     })
 }
 

@@ -7,6 +7,7 @@ use dfs_audit::Note;
 use dfs_common::wire::audit::{AUDIT_PATHS_MAX, AuditAnswer, AuditRequest};
 use dfs_common::{ErrorCode, Result};
 use dfs_namespace::command::CommandKind;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use crate::service::request_error::RequestError;
@@ -16,42 +17,48 @@ use crate::service::shared::{Applied, Shared};
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// What the leader answers.
-pub(crate) async fn answer(shared: &Arc<Shared>, request: AuditRequest, time: Duration) -> Result<AuditAnswer> {
-    shared.consensus.read_barrier().await?;
-    match request {
-        AuditRequest::Read { from } => {
-            let (first, segments) = shared.blocking(move |state| state.audit_segments(from)).await?;
-            Ok(AuditAnswer::Segments { first, segments })
-        }
-        AuditRequest::Paths(inodes) => {
-            if inodes.len() > AUDIT_PATHS_MAX {
-                return Err(RequestError::TooMany {
-                    count: inodes.len(),
-                    what: "inodes",
-                    limit: AUDIT_PATHS_MAX,
-                }
-                .into());
+pub(crate) fn answer(
+    shared: &Arc<Shared>,
+    request: AuditRequest,
+    time: Duration,
+) -> BoxFuture<'_, Result<AuditAnswer>> {
+    Box::pin(async move {
+        shared.consensus.read_barrier().await?;
+        match request {
+            AuditRequest::Read { from } => {
+                let (first, segments) = shared.blocking(move |state| state.audit_segments(from)).await?;
+                Ok(AuditAnswer::Segments { first, segments })
             }
-            let paths = shared.blocking(move |state| state.paths_of(&inodes)).await?;
-            Ok(AuditAnswer::Paths(paths))
+            AuditRequest::Paths(inodes) => {
+                if inodes.len() > AUDIT_PATHS_MAX {
+                    return Err(RequestError::TooMany {
+                        count: inodes.len(),
+                        what: "inodes",
+                        limit: AUDIT_PATHS_MAX,
+                    }
+                    .into());
+                }
+                let paths = shared.blocking(move |state| state.paths_of(&inodes)).await?;
+                Ok(AuditAnswer::Paths(paths))
+            }
+            AuditRequest::Settings => Ok(AuditAnswer::Settings(shared.state.audit_settings()?)),
+            AuditRequest::Days => Ok(AuditAnswer::Days(shared.state.audit_days()?)),
+            AuditRequest::Checkpoint => {
+                shared.propose(CommandKind::Checkpoint, time).await?;
+                let checkpoint = shared.state.audit_checkpoint()?;
+                Ok(AuditAnswer::Checkpoint(checkpoint.map_or(0, |last| last.records)))
+            }
+            AuditRequest::Refused { inode, writes } => {
+                shared.denials.open(inode, if writes { "to write" } else { "to read" });
+                Ok(AuditAnswer::Noted)
+            }
+            AuditRequest::RefusedByNode(refusals) => {
+                shared.denials.by_node(refusals);
+                Ok(AuditAnswer::Noted)
+            }
+            AuditRequest::Sign { records } => sign(shared, records, time).await,
         }
-        AuditRequest::Settings => Ok(AuditAnswer::Settings(shared.state.audit_settings()?)),
-        AuditRequest::Days => Ok(AuditAnswer::Days(shared.state.audit_days()?)),
-        AuditRequest::Checkpoint => {
-            shared.propose(CommandKind::Checkpoint, time).await?;
-            let checkpoint = shared.state.audit_checkpoint()?;
-            Ok(AuditAnswer::Checkpoint(checkpoint.map_or(0, |last| last.records)))
-        }
-        AuditRequest::Refused { inode, writes } => {
-            shared.denials.open(inode, if writes { "to write" } else { "to read" });
-            Ok(AuditAnswer::Noted)
-        }
-        AuditRequest::RefusedByNode(refusals) => {
-            shared.denials.by_node(refusals);
-            Ok(AuditAnswer::Noted)
-        }
-        AuditRequest::Sign { records } => sign(shared, records, time).await,
-    }
+    })
 }
 
 /// Signs the last checkpoint. Waits until it has arrived here.

@@ -13,6 +13,7 @@ use dfs_common::{
     StorageId, layout,
 };
 use dfs_namespace::command::{CommandKind, Outcome};
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -42,53 +43,57 @@ pub(crate) async fn resync_done(
     Ok(MetaResponse::ResyncDone)
 }
 
-pub(crate) async fn diverged(
+pub(crate) fn diverged(
     shared: &Shared,
     peer: NodeName,
     divergence: Divergence,
     time: Duration,
-) -> Result<MetaResponse> {
-    let (chunk, node) = (divergence.chunk, divergence.node);
-    let blocks = divergence.blocks.len();
-    check_resync_source(shared, peer, (divergence.chain, chunk), node)?;
-    check_divergence(&divergence)?;
-    match shared.propose(CommandKind::Diverged(divergence), time).await? {
-        Outcome::Verdict(verdict) => {
-            warn!(%chunk, %node, runs_in_conflict = blocks, ?verdict,
+) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        let (chunk, node) = (divergence.chunk, divergence.node);
+        let blocks = divergence.blocks.len();
+        check_resync_source(shared, peer, (divergence.chain, chunk), node)?;
+        check_divergence(&divergence)?;
+        match shared.propose(CommandKind::Diverged(divergence), time).await? {
+            Outcome::Verdict(verdict) => {
+                warn!(%chunk, %node, runs_in_conflict = blocks, ?verdict,
                 "a storage node came back with acknowledged writes that its chain does not have");
-            Ok(MetaResponse::Verdict(verdict))
+                Ok(MetaResponse::Verdict(verdict))
+            }
+            other => Err(unexpected(&other)),
         }
-        other => Err(unexpected(&other)),
-    }
+    })
 }
 
-pub(crate) async fn reconciled(
+pub(crate) fn reconciled(
     shared: &Arc<Shared>,
     peer: NodeName,
     (chain, node): (ChainId, StorageId),
     (chunk, end_bytes): (ChunkId, u32),
     conflict: Option<ConflictId>,
     time: Duration,
-) -> Result<MetaResponse> {
-    check_resync_source(shared, peer, (chain, chunk), node)?;
-    let command = CommandKind::Reconciled {
-        chunk,
-        node,
-        conflict,
-        end_bytes,
-    };
-    let until = Instant::now() + time;
-    // A new leader may not have applied the creation of the file yet.
-    shared.consensus.read_barrier().await?;
-    let owners = shared.blocking(move |state| state.data_owners(&[chunk.data])).await?;
-    let files: Vec<_> = owners.into_iter().flatten().collect();
-    match shared
-        .propose_claimed(command, SessionId::SYSTEM, &files, until)
-        .await?
-    {
-        (Outcome::Administered(done), _) => done.map(|()| MetaResponse::Reconciled),
-        (other, _) => Err(unexpected(&other)),
-    }
+) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        check_resync_source(shared, peer, (chain, chunk), node)?;
+        let command = CommandKind::Reconciled {
+            chunk,
+            node,
+            conflict,
+            end_bytes,
+        };
+        let until = Instant::now() + time;
+        // A new leader may not have applied the creation of the file yet.
+        shared.consensus.read_barrier().await?;
+        let owners = shared.blocking(move |state| state.data_owners(&[chunk.data])).await?;
+        let files: Vec<_> = owners.into_iter().flatten().collect();
+        match shared
+            .propose_claimed(command, SessionId::SYSTEM, &files, until)
+            .await?
+        {
+            (Outcome::Administered(done), _) => done.map(|()| MetaResponse::Reconciled),
+            (other, _) => Err(unexpected(&other)),
+        }
+    })
 }
 
 /// Finds the files to which chunks belong.
@@ -152,9 +157,12 @@ pub(crate) async fn administer(
     }
     let command = by.once(CommandKind::Administer { node, action });
     shared.administer(command, time).await.map_err(|mut error| {
-        let address = shared.routing.borrow().nodes.get(&node).map(|known| known.address);
+        let routing = shared.routing.borrow().clone();
+        let risks_data =
+            (action, error.code) == (NodeAction::Remove, ErrorCode::Busy) && dfs_chain::has_last_copy(&routing, node);
+        let address = routing.nodes.get(&node).map(|known| known.address);
         let refusal = address.and_then(|address| shared.storage.refusal_of(node.into(), address));
-        if let Some(why) = refusal.filter(|_| error.detail.contains("accept-data-loss")) {
+        if let Some(why) = refusal.filter(|_| risks_data) {
             let name = NodeName::from(node);
             error.detail =
                 format!("{name} has data that others lack, and is only locked out ({why}): let it in again first");

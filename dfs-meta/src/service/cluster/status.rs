@@ -10,6 +10,7 @@ use dfs_common::wire::meta::{
     Panicked, SessionStatus, ShortTrail, WRONG_CLOCKS_MAX, WrongClock,
 };
 use dfs_common::{InodeId, MetaId, NodeName, Result, Role, RoutingTable, SessionId};
+use dfs_net::BoxFuture;
 
 use crate::service::access::key_reports::KeyStatus;
 use crate::service::ask::Ask;
@@ -22,25 +23,27 @@ use dfs_consensus::clocks::is_near;
 pub(crate) const ALIVE_WITHIN_MS: u64 = 2_000;
 
 /// Every session, from the replicated state and from what this leader heard.
-pub(crate) async fn sessions(shared: &Shared) -> Result<MetaResponse> {
-    let heard = shared.ask(Ask::Sessions).await?;
-    let mut sessions = Vec::new();
-    for info in shared.state.sessions()? {
-        let Some(heard) = heard.get(&info.session) else {
-            continue;
-        };
-        sessions.push(SessionStatus {
-            session: info.session,
-            label: info.label,
-            client: heard.client,
-            opened_at: info.opened_at,
-            silent_ms: heard.silent_ms,
-            open_files: heard.open_files,
-            locked_files: info.locked_files.into(),
-            cached_inodes: shared.cached_by(info.session)?,
-        });
-    }
-    Ok(MetaResponse::Sessions(sessions))
+pub(crate) fn sessions(shared: &Shared) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        let heard = shared.ask(Ask::Sessions).await?;
+        let mut sessions = Vec::new();
+        for info in shared.state.sessions()? {
+            let Some(heard) = heard.get(&info.session) else {
+                continue;
+            };
+            sessions.push(SessionStatus {
+                session: info.session,
+                label: info.label,
+                client: heard.client,
+                opened_at: info.opened_at,
+                silent_ms: heard.silent_ms,
+                open_files: heard.open_files,
+                locked_files: info.locked_files.into(),
+                cached_inodes: shared.cached_by(info.session)?,
+            });
+        }
+        Ok(MetaResponse::Sessions(sessions))
+    })
 }
 
 /// Wrong clocks: those of metadata and key servers first, then those of clients.
@@ -204,9 +207,11 @@ fn is_alive(shared: &Shared, engine: &dfs_consensus::ConsensusStatus, id: MetaId
         && (takes_part || shared.byzantine.is_none())
 }
 
-pub(crate) async fn answer(shared: &Arc<Shared>) -> Result<MetaResponse> {
-    let status = of_cluster(shared).await?;
-    Ok(MetaResponse::Status(Box::new(status)))
+pub(crate) fn answer(shared: &Arc<Shared>) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        let status = of_cluster(shared).await?;
+        Ok(MetaResponse::Status(Box::new(status)))
+    })
 }
 
 pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {

@@ -9,6 +9,7 @@ use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::upgrade::{Finalize, Silent, UpgradeRequest, UpgradeStatus};
 use dfs_common::{ErrorCode, NodeName, Reason, Result, Role};
 use dfs_namespace::command::CommandKind;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 use tracing::info;
 
@@ -41,19 +42,25 @@ impl Reason for Refusal {
     }
 }
 
-pub(crate) async fn answer(shared: &Arc<Shared>, peer: NodeName, request: UpgradeRequest) -> Result<MetaResponse> {
-    match request {
-        UpgradeRequest::Announce { session, program } => shared.speakers.lock().announce(session, program),
-        UpgradeRequest::Turn => take_turn(shared, peer).await?,
-        UpgradeRequest::Status => {
-            let (protocol, sessions) = (shared.state.protocol()?, shared.state.sessions()?.into_iter());
-            let (now, speakers) = (Instant::now(), shared.speakers.lock());
-            let heard = |session| Some((session, speakers.get(now, Caller::Session(session))?.clone()));
-            let sessions = sessions.filter_map(|info| heard(info.session)).collect();
-            return Ok(MetaResponse::Upgrade(UpgradeStatus { protocol, sessions }));
+pub(crate) fn answer(
+    shared: &Arc<Shared>,
+    peer: NodeName,
+    request: UpgradeRequest,
+) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        match request {
+            UpgradeRequest::Announce { session, program } => shared.speakers.lock().announce(session, program),
+            UpgradeRequest::Turn => take_turn(shared, peer).await?,
+            UpgradeRequest::Status => {
+                let (protocol, sessions) = (shared.state.protocol()?, shared.state.sessions()?.into_iter());
+                let (now, speakers) = (Instant::now(), shared.speakers.lock());
+                let heard = |session| Some((session, speakers.get(now, Caller::Session(session))?.clone()));
+                let sessions = sessions.filter_map(|info| heard(info.session)).collect();
+                return Ok(MetaResponse::Upgrade(UpgradeStatus { protocol, sessions }));
+            }
         }
-    }
-    Ok(MetaResponse::Administered)
+        Ok(MetaResponse::Administered)
+    })
 }
 
 async fn take_turn(shared: &Arc<Shared>, server: NodeName) -> Result<()> {

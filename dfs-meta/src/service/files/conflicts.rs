@@ -7,6 +7,7 @@ use dfs_common::wire::meta::MetaResponse;
 use dfs_common::{InodeId, Result};
 use dfs_namespace::command::CommandKind;
 use dfs_namespace::state::Paths;
+use dfs_net::BoxFuture;
 
 use super::sessions::LABEL_MAX_BYTES;
 use crate::service::request_error::RequestError;
@@ -15,18 +16,20 @@ use crate::service::shared::Shared;
 /// Conflicts in one page.
 const CONFLICT_PAGE_MAX: u32 = 256;
 
-pub(crate) async fn list(
+pub(crate) fn list(
     shared: &Arc<Shared>,
     after: Option<(InodeId, ConflictId)>,
     limit: u32,
     paths: Paths,
-) -> Result<MetaResponse> {
-    shared.consensus.read_barrier().await?;
-    let limit = limit.clamp(1, CONFLICT_PAGE_MAX) as usize;
-    let (conflicts, end) = shared
-        .blocking(move |state| state.conflicts(after, limit, paths))
-        .await?;
-    Ok(MetaResponse::Conflicts { conflicts, end })
+) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        shared.consensus.read_barrier().await?;
+        let limit = limit.clamp(1, CONFLICT_PAGE_MAX) as usize;
+        let (conflicts, end) = shared
+            .blocking(move |state| state.conflicts(after, limit, paths))
+            .await?;
+        Ok(MetaResponse::Conflicts { conflicts, end })
+    })
 }
 
 pub(crate) fn resolution((inode, conflict): (InodeId, ConflictId), how: Resolution, by: String) -> Result<CommandKind> {

@@ -11,6 +11,7 @@ use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::{Error, ErrorCode, Reason, Result, SessionId, Snapshot, StorageId, VolumeId};
 use dfs_lease::PauseWait;
 use dfs_namespace::command::{CommandKind, Outcome};
+use dfs_net::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -62,12 +63,14 @@ impl Drop for Pausing<'_> {
     }
 }
 
-pub(crate) async fn answer(shared: &Shared, query: SnapshotQuery) -> Result<MetaResponse> {
-    shared.consensus.read_barrier().await?;
-    shared
-        .blocking(move |state| state.ask_snapshots(&query))
-        .await
-        .map(MetaResponse::Snapshots)
+pub(crate) fn answer(shared: &Shared, query: SnapshotQuery) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        shared.consensus.read_barrier().await?;
+        shared
+            .blocking(move |state| state.ask_snapshots(&query))
+            .await
+            .map(MetaResponse::Snapshots)
+    })
 }
 
 /// The work goes on if the caller's attempt ends, and its next attempt finds the outcome.
@@ -78,7 +81,7 @@ pub(crate) async fn create(
     unpaused: Unpaused,
 ) -> Result<MetaResponse> {
     let shared = Arc::clone(shared);
-    let made = tokio::spawn(async move { shared.make_snapshots(Some(by), new, unpaused).await }).await;
+    let made = dfs_tasks::spawn(async move { shared.make_snapshots(Some(by), new, unpaused).await }).await;
     Ok(MetaResponse::Snapshots(SnapshotAnswer::List(
         made.map_err(|_| not_leader())??,
     )))

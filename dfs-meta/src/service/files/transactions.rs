@@ -13,6 +13,7 @@ use dfs_common::{ErrorCode, InodeId, Result, SessionId, codec};
 use dfs_lease::Access;
 use dfs_namespace::command::{CommandKind, Outcome};
 use dfs_namespace::is_denial;
+use dfs_net::BoxFuture;
 use tokio::time::Instant;
 
 use crate::service::grants::caching::Made;
@@ -114,15 +115,21 @@ fn end(shared: &Shared, id: TransactionId) {
     shared.locks_freed.notify_waiters();
 }
 
-pub(crate) async fn answer(shared: &Arc<Shared>, request: TransactionRequest, time: Duration) -> Result<MetaResponse> {
-    Ok(MetaResponse::Transaction(match request {
-        TransactionRequest::Claim(wanted) => claim(shared, &wanted, time).await?,
-        TransactionRequest::End(id) => {
-            end(shared, id);
-            TransactionAnswer::Ended
-        }
-        TransactionRequest::List => TransactionAnswer::List(shared.transactions.lock().list(shared.now_ms())),
-    }))
+pub(crate) fn answer(
+    shared: &Arc<Shared>,
+    request: TransactionRequest,
+    time: Duration,
+) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        Ok(MetaResponse::Transaction(match request {
+            TransactionRequest::Claim(wanted) => claim(shared, &wanted, time).await?,
+            TransactionRequest::End(id) => {
+                end(shared, id);
+                TransactionAnswer::Ended
+            }
+            TransactionRequest::List => TransactionAnswer::List(shared.transactions.lock().list(shared.now_ms())),
+        }))
+    })
 }
 
 async fn claim(shared: &Arc<Shared>, claim: &Claim, time: Duration) -> Result<TransactionAnswer> {

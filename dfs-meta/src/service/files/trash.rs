@@ -5,6 +5,7 @@ use std::time::Duration;
 use dfs_common::wire::meta::MetaResponse;
 use dfs_common::{InodeId, Result, SessionId, TrashId};
 use dfs_namespace::command::CommandKind;
+use dfs_net::BoxFuture;
 use tracing::info;
 
 use crate::service::request_error::RequestError;
@@ -14,16 +15,18 @@ use crate::service::shared::Shared;
 /// Entries of the trash in one request or answer.
 const TRASH_PAGE_MAX: u32 = 512;
 
-pub(crate) async fn list(
+pub(crate) fn list(
     shared: &Shared,
     below: (SessionId, InodeId),
     after: Option<TrashId>,
     limit: u32,
-) -> Result<MetaResponse> {
-    shared.consensus.read_barrier().await?;
-    let limit = limit.clamp(1, TRASH_PAGE_MAX) as usize;
-    let (entries, next) = shared.blocking(move |state| state.trash(below, after, limit)).await?;
-    Ok(MetaResponse::Trash { entries, next })
+) -> BoxFuture<'_, Result<MetaResponse>> {
+    Box::pin(async move {
+        shared.consensus.read_barrier().await?;
+        let limit = limit.clamp(1, TRASH_PAGE_MAX) as usize;
+        let (entries, next) = shared.blocking(move |state| state.trash(below, after, limit)).await?;
+        Ok(MetaResponse::Trash { entries, next })
+    })
 }
 
 pub(crate) async fn empty(

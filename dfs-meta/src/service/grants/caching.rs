@@ -233,7 +233,7 @@ impl Shared {
             for session in wait.overdue {
                 let shared = Arc::clone(&claimed.shared);
                 if self.user_of(session).is_some() {
-                    tokio::spawn(trace::follow(async move { shared.end_overdue(session).await }));
+                    dfs_tasks::spawn(trace::follow(async move { shared.end_overdue(session).await }));
                 }
             }
             if let Some(answer) = answer {

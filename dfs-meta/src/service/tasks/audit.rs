@@ -48,7 +48,7 @@ impl Task for Refusals {
                     // Each server has other batches, but the same refusals.
                     for denial in denials {
                         let (shared, denials) = (Arc::clone(&shared), vec![denial]);
-                        tokio::spawn(async move {
+                        dfs_tasks::spawn(async move {
                             shared
                                 .propose(CommandKind::Denied { denials, omitted: 0 }, FLOOD_PAUSE)
                                 .await

@@ -42,7 +42,7 @@ impl Task for KeepHistory {
 
     async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let file = self.file.clone();
-        if let Ok(Some(saved)) = tokio::task::spawn_blocking(move || load(&file)).await {
+        if let Ok(Some(saved)) = dfs_tasks::spawn_blocking(move || load(&file)).await {
             shared.reports.lock().history.merge(&saved);
         }
         let work = async {
@@ -86,7 +86,7 @@ impl KeepHistory {
 
     async fn save(&self, shared: &Shared) {
         let (file, history) = (self.file.clone(), shared.reports.lock().history.clone());
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store(&file, &history)).await {
+        if let Ok(Err(error)) = dfs_tasks::spawn_blocking(move || store(&file, &history)).await {
             debug!(%error, "the history for charts is not saved");
         }
     }

@@ -32,8 +32,8 @@ pub(super) trait Task: Send + 'static {
 
 pub(super) fn spawn<T: Task>(tasks: &TaskTracker, task: T, shared: &Arc<Shared>, shutdown: &CancellationToken) {
     let (shared, shutdown) = (Arc::clone(shared), shutdown.clone());
-    tasks.spawn(async move {
+    tasks.spawn(dfs_tasks::erased(async move {
         task.run(shared, shutdown).await;
         debug!(task = T::NAME, "background task ended");
-    });
+    }));
 }

@@ -48,7 +48,7 @@ impl Task for Grow {
 }
 
 async fn grow(shared: &Shared, table: Arc<RoutingTable>) -> Result<()> {
-    let planning = tokio::task::spawn_blocking(move || dfs_chain::plan_growth(&table));
+    let planning = dfs_tasks::spawn_blocking(move || dfs_chain::plan_growth(&table));
     let planned = planning.await.map_err(RequestError::CutOff)?;
     if let Some(event) = planned {
         shared

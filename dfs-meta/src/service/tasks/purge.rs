@@ -177,7 +177,7 @@ async fn once(shared: &Arc<Shared>, window: &mut Window) -> Result<()> {
         if shared.byzantine.is_some() {
             // A storage node waits for three servers, and the others may have forgotten the batch.
             let shared = Arc::clone(shared);
-            tokio::spawn(async move { remove_everywhere(&shared, &data_ids).await });
+            dfs_tasks::spawn(async move { remove_everywhere(&shared, &data_ids).await });
         } else {
             remove_everywhere(shared, &data_ids).await?;
         }

@@ -32,7 +32,7 @@ pub(in crate::service) fn answer(shared: &Arc<Shared>, bytes: &[u8]) -> Result<M
         .try_acquire_owned()
         .map_err(|_| ErrorCode::Overloaded)?;
     let shared = Arc::clone(shared);
-    tokio::spawn(async move {
+    dfs_tasks::spawn(async move {
         if let Err(error) = second(&shared, chore).await {
             debug!(%error, "what another server has suggested is not done");
         }

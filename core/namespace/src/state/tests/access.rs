@@ -1,5 +1,5 @@
-//! Executes the table "What users may do" of docs/concepts/semantics.md, for every combination of permission
-//! bits and access lists.
+//! Executes the table "What users may do" of docs/concepts/semantics.md, for every combination of
+//! permission bits and access lists.
 
 use dfs_common::access::{FIRST_USER, Reason};
 use dfs_common::wire::namespace::{
