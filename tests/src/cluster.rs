@@ -7,16 +7,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use tempfile::TempDir;
 
 use crate::loop_disk::MemoryDisk;
 use crate::process::{Finished, dfs, dfs_binary, dfs_with_clock, run, shell};
+use crate::scratch::Scratch;
 
 // Fields are dropped in this order: the disk is in the directory.
 #[derive(Debug)]
 pub struct DevCluster {
     memory: Option<MemoryDisk>,
-    directory: TempDir,
+    directory: Scratch,
     pub mount: PathBuf,
     pub data: PathBuf,
     extra_mounts: Vec<PathBuf>,
@@ -75,10 +75,7 @@ impl DevCluster {
     }
 
     fn on_disk() -> Self {
-        let directory = tempfile::Builder::new()
-            .prefix("dfs-test-")
-            .tempdir_in("/var/tmp")
-            .expect("/var/tmp is writable");
+        let directory = Scratch::default();
         let mount = directory.path().join("mnt");
         fs::create_dir(&mount).expect("a fresh directory");
         Self {
@@ -356,8 +353,9 @@ impl DevCluster {
 
 impl Drop for DevCluster {
     fn drop(&mut self) {
+        self.directory.keep_logs_if_failing();
         if thread::panicking() {
-            #[expect(clippy::print_stderr, reason = "the logs die with the directory")]
+            #[expect(clippy::print_stderr, reason = "CI may show nothing else")]
             {
                 eprintln!("{}", self.logs());
             }

@@ -12,12 +12,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_common::Role;
-use tempfile::TempDir;
 
 use crate::hosts::{Hosts, address};
 use crate::interrupt::is_interrupted;
 use crate::loop_disk::{LoopDisk, MemoryDisk, cut_power};
 use crate::process::{Finished, dfs, run, shell};
+use crate::scratch::Scratch;
 
 /// From the first process to a healthy cluster, on a machine that is also busy with other things.
 const UP_BOUND: Duration = Duration::from_mins(2);
@@ -80,7 +80,7 @@ pub struct HostCluster {
     pub servers: Vec<Server>,
     pub hosts: Hosts,
     _memory: Option<MemoryDisk>,
-    root: TempDir,
+    root: Scratch,
 }
 
 impl HostCluster {
@@ -98,10 +98,7 @@ impl HostCluster {
     }
 
     fn start_on(mounts: usize, disks: bool, memory: bool) -> Self {
-        let root = tempfile::Builder::new()
-            .prefix("dfs-faults-")
-            .tempdir_in("/var/tmp")
-            .expect("/var/tmp is writable");
+        let root = Scratch::default();
         let memory = memory.then(|| MemoryDisk::on(root.path()));
         let at = root.path().join("cluster");
         let mut arguments = vec!["init".to_owned(), at.display().to_string()];
@@ -422,6 +419,7 @@ impl HostCluster {
 
 impl Drop for HostCluster {
     fn drop(&mut self) {
+        self.root.keep_logs_if_failing();
         for mount in &mut self.mounts {
             // Servers may be gone, so never wait for them.
             let _ = mount.child.kill();

@@ -27,6 +27,7 @@ pub mod hosts;
 pub mod interrupt;
 pub mod loop_disk;
 pub mod process;
+mod scratch;
 pub mod tree;
 
 pub use cluster::DevCluster;
@@ -34,3 +35,4 @@ pub use host_cluster::HostCluster;
 pub use hosts::Hosts;
 pub use loop_disk::LoopDisk;
 pub use process::{Finished, Running, dfs, dfs_with_clock, drop_caches, run, run_in, shell};
+pub use scratch::Scratch;

@@ -8,8 +8,8 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::build::TestBuild::Gate;
 use crate::run::{cargo, target};
-use crate::testing;
 
 /// Set while this program stands in for rustdoc.
 pub(crate) const AS_RUSTDOC: &str = "XTASK_AS_RUSTDOC";
@@ -19,7 +19,7 @@ pub(crate) const AS_RUSTDOC: &str = "XTASK_AS_RUSTDOC";
 const LINTS: &str = "-D warnings -A rustdoc::private_intra_doc_links";
 
 pub(crate) fn of_libraries() -> Result<Command> {
-    let mut tests = testing::doc_tests();
+    let mut tests = Gate.cargo("test", "--doc");
     tests.env("RUSTDOC", std::env::current_exe()?).env(AS_RUSTDOC, "1");
     Ok(tests)
 }

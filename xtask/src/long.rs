@@ -23,7 +23,7 @@ const ALL: &[Long] = &[
     Long {
         name: "searches",
         takes: "10 min",
-        what: "the searches of the gate, optimised: 8,000 programs, 1,000 seeds of mounts, 2,000 of clusters, 200 nodes",
+        what: "the searches of the gate in full: 8,000 programs, 1,000 seeds of mounts, 2,000 of clusters, 200 nodes",
         run: |_| {
             let tests = "test --release --workspace --test";
             run::run(&mut cargo(&format!("{tests} client -- model sharing::")))?;
@@ -206,10 +206,10 @@ const ALL: &[Long] = &[
     Long {
         name: "upgrade",
         takes: "25 min",
-        what: "builds the release before; a cluster under load goes forward, back and forward; PostgreSQL on a replaced mount",
+        what: "builds aee6836f; a cluster under load goes forward, back and forward; PostgreSQL on a replaced mount",
         run: |more| {
             let mut tests = testing::ignored_end_to_end()?;
-            tests.env("DFS_RELEASE", releases::build(releases::OF_PROTOCOL_BEFORE)?);
+            tests.env("DFS_RELEASE", releases::build(releases::LATEST)?);
             run::run(tests.args(with(&["upgrades::"], more)))
         },
     },
@@ -280,7 +280,7 @@ fn fuzz(more: &[String]) -> Result<()> {
 
 /// The gate leaves out the advisories, because they come from GitHub.
 fn deny(checks: &[String]) -> Result<()> {
-    run::run(cargo("deny check").args(checks)).context("`cargo xtask verify tools` installs what this needs")
+    run::run(cargo("deny check").args(checks)).context("`cargo xtask verify licences` installs what this needs")
 }
 
 /// Appends the arguments of the command line. They come last, so they override the first ones.

@@ -1,6 +1,8 @@
 //! Development tasks. `cargo xtask verify` is the gate, and edits nothing.
 #![expect(clippy::print_stderr, reason = "a command-line tool talks on stderr")]
 
+mod book;
+mod build;
 mod docs;
 mod house;
 mod long;
@@ -22,7 +24,8 @@ use run::{cargo, harness, sim};
 const USAGE: &str = "usage: cargo xtask TASK
   verify [STEP...]     the gate: installs what the tests need, and runs every check, or the named steps
   quick CRATE [TEST]   the tests of one crate and one end-to-end test, on an unoptimised dfs
-  e2e [FILTER...]      the end-to-end tests whose names contain a filter, on the optimised dfs
+  e2e [FILTER...]      the end-to-end tests whose names contain a filter, on the gate's dfs
+  release [FILTER...]  builds the shipped dfs, and runs the end-to-end tests on it
   fix                  formats the code, and applies the fixes that the lints suggest
   house                lists the crates with their dependencies and sizes, and what should shrink
   package              builds the Debian package, into target/debian
@@ -48,6 +51,7 @@ fn main() -> ExitCode {
         ("quick", [package]) => testing::quick(package, testing::EVERYDAY_TEST),
         ("quick", [package, test]) => testing::quick(package, test),
         ("e2e", _) => testing::end_to_end(more),
+        ("release", _) => testing::release(more),
         ("fix", []) => fix(),
         ("package", []) => package::debian().map(|path| eprintln!("the package is {}", path.display())),
         ("image", []) => package::image().map(|path| eprintln!("the image is {}", path.display())),

@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 use crate::run::{cargo, command, output, root, run, target};
 use crate::testing;
 
-/// The last commit whose program speaks only the oldest protocol that this one knows.
-pub(crate) const OF_PROTOCOL_BEFORE: &str = "f7b26f68";
+/// The release beside which this program runs until an upgrade is finalized.
+pub(crate) const LATEST: &str = "aee6836f";
 
 /// Builds the `dfs` of a commit, once.
 pub(crate) fn build(commit: &str) -> Result<PathBuf> {
@@ -26,10 +26,7 @@ pub(crate) fn build(commit: &str) -> Result<PathBuf> {
         run(command("git", "archive --output").arg(&archive).arg(commit))?;
         run(command("tar", "-xf").arg(&archive).current_dir(&source))?;
         let mut build = cargo("build --release --locked --bin dfs");
-        // It only has to work.
-        build
-            .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")
-            .env("CARGO_PROFILE_RELEASE_DEBUG", "false");
+        build.env("CARGO_PROFILE_RELEASE_DEBUG", "false");
         run(build.env("CARGO_TARGET_DIR", &built).current_dir(&source))
     };
     let compiled = compile();
@@ -64,6 +61,22 @@ pub(crate) fn add_fixture(commit: &str, program: Option<&Path>) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_a_release_has_recorded_is_never_edited() {
+        if !root().join(".git").exists() {
+            return eprintln!("this is no checkout, so the files have no history");
+        }
+        let recorded = ["clusters", "features", "messages", "repositories", "src/release_*"];
+        for verb in ["log --format=", "diff HEAD"] {
+            let mut git = command(
+                "git",
+                &format!("-c safe.directory=* {verb} --name-only --no-renames --diff-filter=a --"),
+            );
+            let edited = output(git.args(recorded.map(|path| format!("tests/releases/{path}")))).unwrap();
+            assert_eq!(edited, "", "change the program, not what a release has recorded");
+        }
+    }
 
     /// Other tests compare the program with the list. This one keeps the list from following a
     /// program that has lost something.

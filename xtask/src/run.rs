@@ -34,7 +34,8 @@ pub(crate) fn search_path() -> OsString {
         tools().join("bin"),
         tools().join("debian/usr/bin"),
         tools().join("debian/usr/sbin"),
-        tools().join("deny/bin"),
+        tools().join("cargo-deny/bin"),
+        tools().join("mdbook/bin"),
         tools().join("s3/bin"),
     ] {
         path.push(":");
@@ -73,6 +74,8 @@ pub(crate) fn describe(command: &Command) -> String {
         .into_iter()
         .chain(command.get_args())
         .map(OsStr::to_string_lossy)
+        // A filter of tests can fill a screen.
+        .map(|word| if word.len() > 500 { "...".into() } else { word })
         .collect();
     words.join(" ")
 }

@@ -10,7 +10,7 @@ use crate::run::{cargo, command, search_path, tools};
 use crate::steps::Lane;
 
 /// A program, and the Debian package that has it.
-const PACKAGES: [(&str, &str); 22] = [
+const PACKAGES: [(&str, &str); 23] = [
     ("curl", "curl"),
     ("faketime", "faketime"),
     ("fincore", "util-linux-extra"),
@@ -23,6 +23,7 @@ const PACKAGES: [(&str, &str); 22] = [
     ("mkfs.ext4", "e2fsprogs"),
     ("mkfs.xfs", "xfsprogs"),
     ("nft", "nftables"),
+    ("openssl", "openssl"),
     ("pgrep", "procps"),
     ("pkcs11-tool", "opensc"),
     ("python3", "python3"),
@@ -142,14 +143,19 @@ pub(crate) fn install_programs(lane: Lane) -> Result<()> {
             ))?;
         }
     }
-    // Compiling cargo-deny takes minutes, so only a prebuilt one is installed.
-    if !is_installed("cargo-deny") && is_installed("micromamba") {
-        let mut create = command("timeout", "120 micromamba create -qy -c conda-forge cargo-deny=0.19 -p");
-        if let Err(error) = lane.run(create.arg(tools().join("deny"))) {
+    Ok(())
+}
+
+/// Fetches a program from conda-forge that would take minutes to compile. Returns whether it is
+/// installed.
+pub(crate) fn install_prebuilt(lane: Lane, name: &str, version: &str) -> bool {
+    if !is_installed(name) && is_installed("micromamba") {
+        let line = format!("120 micromamba create -qy -c conda-forge {name}={version} -p");
+        if let Err(error) = lane.run(command("timeout", &line).arg(tools().join(name))) {
             eprintln!("{error:#}");
         }
     }
-    Ok(())
+    is_installed(name)
 }
 
 pub(crate) fn install_nextest(lane: Lane) -> Result<()> {

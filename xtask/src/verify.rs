@@ -1,42 +1,39 @@
 //! The gate: everything that CI checks.
 //!
-//! Tests have debug assertions and are hardly optimised, so searches try few seeds. End-to-end
-//! tests run the shipped program.
+//! Unit and end-to-end tests share one build, with debug assertions. `cargo xtask release` tests
+//! the shipped program.
 
 use anyhow::{Result, bail};
 
+use crate::build::TestBuild::Gate;
 use crate::run::cargo;
 use crate::steps::{Lane, Step, Timetable};
-use crate::{docs, scripts, testing, tools};
+use crate::{book, docs, scripts, testing, tools};
 
 const fn step(name: &'static str, run: fn(Lane) -> Result<()>) -> Step {
     Step { name, run }
 }
 
-const BUILD: &[Step] = &[
-    step("format", |lane| lane.run(&mut cargo("fmt --all --check"))),
-    step("release", |lane| lane.run(&mut testing::build_release())),
-    step("build-e2e", |_| testing::list_end_to_end()),
-];
+const BUILD: &[Step] = &[step("build-e2e", |_| testing::build_end_to_end())];
 
 const BESIDE_THE_BUILD: &[Step] = &[
+    step("format", |lane| lane.run(&mut cargo("fmt --all --check"))),
     step("packages", tools::install_packages),
     step("tools", tools::install_programs),
     step("scripts", scripts::check),
     step("licences", licences),
+    step("book", book::check),
 ];
 
-const END_TO_END: &[Step] = &[step("e2e", |lane| lane.run(&mut testing::nextest_end_to_end()))];
+const END_TO_END: &[Step] = &[step("e2e", |_| testing::end_to_end_of_gate(&[]))];
 
 /// End-to-end tests spend much of their time waiting.
 const BESIDE_END_TO_END: &[Step] = &[
-    step("build-tests", |lane| lane.run(&mut testing::build_tests())),
-    step("clippy", |_| testing::check_lints()),
+    step("build-tests", |lane| lane.run(&mut Gate.everything())),
+    step("clippy", |_| Gate.check_lints()),
 ];
 
-const UNIT: &[Step] = &[step("unit", |lane| {
-    lane.run(testing::nextest().args(["-E", "not binary(e2e)"]))
-})];
+const UNIT: &[Step] = &[step("unit", |lane| lane.run(&mut testing::unit_tests()))];
 
 const BESIDE_UNIT: &[Step] = &[step("doc", |lane| lane.run(&mut docs::of_libraries()?))];
 
@@ -67,7 +64,7 @@ pub(crate) fn run(chosen: &[String]) -> Result<()> {
         .and_then(|()| {
             // Before the other lane takes Cargo's lock.
             if chosen.is_empty() || chosen.iter().any(|name| name == "unit") {
-                testing::list_test_programs()?;
+                Gate.list("--tests")?;
             }
             timetable.run(UNIT, Lane::Idle, BESIDE_UNIT)
         });
@@ -77,7 +74,7 @@ pub(crate) fn run(chosen: &[String]) -> Result<()> {
 
 /// Checks all dependencies against deny.toml. Advisories need GitHub: `cargo xtask long deny`.
 fn licences(lane: Lane) -> Result<()> {
-    if !tools::is_installed("cargo-deny") {
+    if !tools::install_prebuilt(lane, "cargo-deny", "0.19") {
         eprintln!("SKIPPED: licences, bans and sources of dependencies; they need: cargo install --locked cargo-deny");
         return Ok(());
     }

@@ -132,8 +132,8 @@ impl World {
         if let StorageRequest::Mutate(mutate) = request
             && self.newest(mutate.chunk) > sent.newest + REMEMBERED
         {
-            // The chunk would not remember a request that arrives so late: see docs/internals/testing.md,
-            // "What is assumed".
+            // The chunk would not remember a request that arrives so late: see
+            // docs/internals/testing.md, "What is assumed".
             return;
         }
         let Some(driver) = self.nodes[to].driver.clone() else {

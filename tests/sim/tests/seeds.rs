@@ -22,12 +22,12 @@ fn the_same_seed_has_the_same_trace_twice() {
 #[test]
 fn seeds_do_something_and_nothing_is_violated() {
     let mut answers = 0;
-    for seed in 1..=100 {
+    for seed in 1..=200 {
         let outcome = run(&Schedule::draw(seed), Log::Off);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         answers += outcome.answers;
     }
-    assert!(answers > 30_000, "{answers} answers in 100 seeds");
+    assert!(answers > 60_000, "{answers} answers in 200 seeds");
 }
 
 #[test]

@@ -2,8 +2,9 @@
 //! and every call is recorded.
 //!
 //! A write is pwrite(2) of the whole block and fdatasync(2). A read opens the file anew with
-//! O_DIRECT, so that neither the kernel's page cache nor read-ahead answers it (docs/concepts/semantics.md).
-//! A block that does not hold one value in all its words is a violation at once.
+//! O_DIRECT, so that neither the kernel's page cache nor read-ahead answers it
+//! (docs/concepts/semantics.md). A block that does not hold one value in all its words is a
+//! violation at once.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};

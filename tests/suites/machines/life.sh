@@ -45,7 +45,7 @@ shown 4 dfs machine list
 is "$(on 4 dfs machine list -o json | jq -r '[.[].name] | join(" ")')" 'm2 m3 m4 m5'
 
 up 1
-fails 'has replaced or removed meta-1' on 1 dfs machine start
+fails 'has replaced or removed meta-1, .*keys-1.* erase /etc/dfs, /var/lib/dfs and' on 1 dfs machine start
 
 # After a boot, a disk is missing.
 on 4 dfs machine maintenance m5

@@ -15,6 +15,7 @@ finish() {
     jobs -p | xargs -r kill 2> /dev/null || true
     if [ $code != 0 ]; then
         find "$T" -maxdepth 6 -type f -name '*log' -size +0 -not -name dpkg.log | sort | xargs -r tail -n "${LOG_LINES:-8}" | cut -c 1-300 >&2 || true
+        [ -z "${DFS_TEST_LOGS:-}" ] || (cd "$T" && find . -maxdepth 6 -type f -name '*log' -exec cp --parents -t "$DFS_TEST_LOGS" {} +) || true
     fi
     for machine in "$T"/[0-9]*/ "$T/switch"; do off "$(basename "$machine")"; done
     rm -rf "$T"
@@ -27,7 +28,7 @@ switch() { nsenter -t "$(cat "$T/switch/pid")" -n "$@"; }
 # Runs a command on a machine: on N COMMAND
 on() {
     nsenter -t "$(cat "$T/$1/pid")" -n -m -p -u env -i HOME=/srv LANG=C.UTF-8 PATH=/usr/sbin:/usr/bin \
-        bash -euo pipefail -c "cd; ${*:2}"
+        ${TOKIO_WORKER_THREADS:+"TOKIO_WORKER_THREADS=$TOKIO_WORKER_THREADS"} bash -euo pipefail -c "cd; ${*:2}"
 }
 
 # The same, for the transcript.

@@ -54,6 +54,33 @@ def report(step):
     print(f"{step}: the longest call took {stalls[-1]:.3f} s", flush=True)
 
 
+def join(program, name):
+    """A caller without a certificate negotiates no protocol."""
+    dfs(f"host add {name} --uids 1000-1999:{200_000 + 1_000 * len(stalls)}")
+    joined = run(program, f"join {dfs(f'host token {name}')} {LOCAL}/{name}")
+    assert joined.returncode == 0, joined
+
+
+def keep(program, name):
+    """Stores what a snapshot, a clone and a backup need, for the other release to go on with."""
+    with open(f"{new_mount}/kept/{name}", "w") as file:
+        file.write(name * 9_000)
+    for line in (
+        f"clone {OLD_MOUNT}/kept/{name} {OLD_MOUNT}/kept/{name}.clone",
+        f"snapshot create {OLD_MOUNT}/kept --name {name}",
+        f"backup create {OLD_MOUNT}/kept --to repository",
+    ):
+        done = run(program, line)
+        assert done.returncode == 0, done
+
+
+def replace_mount(program):
+    dfs(f"upgrade mount {OLD_MOUNT} --program {program}")
+    assert os.path.samefile(f"/proc/{pid('mount')}/exe", program)
+    time.sleep(1)
+    report("replacing the mount's program")
+
+
 def refusal():
     refused = run(DFS, "upgrade finalize --force")
     assert refused.returncode == 1, refused
@@ -69,23 +96,35 @@ old_protocol, new_protocol = (int(run(it, "version").stdout.split()[-1].strip(")
 old_formats = formats()
 new_mount, alice = mount("new"), mount("alice", user("alice"))
 dfs(f"volume create {new_mount}/alice --owner alice --bytes 1G")
+dfs(f"volume create {new_mount}/kept")
+os.environ["DFS_PASSPHRASE_FILE"] = f"{LOCAL}/passphrase"
+with open("passphrase", "w") as passphrase:
+    passphrase.write("a long passphrase")
+dfs("backup init repository")
 tops = {"by-old": OLD_MOUNT, "by-new": new_mount, "alice/work": alice}
 writers, stalls = {name: Writer(f"{top}/{name}") for name, top in tops.items()}, []
 
-assert "release before" in refusal()
+assert f"protocol {old_protocol}" in refusal()
+keep(OLD, "before")
+join(DFS, "new-host")
 roll(DFS, new_protocol)
 assert formats() == old_formats and OLD_MOUNT in refusal()
+join(OLD, "old-host")
+replace_mount(DFS)
+keep(DFS, "forward")
+replace_mount(OLD)
 roll(OLD, old_protocol)
+keep(OLD, "back")
 roll(DFS, new_protocol)
-writers.pop("by-old").finish(f"{new_mount}/by-old")
-dfs(f"umount {OLD_MOUNT}")
+replace_mount(DFS)
 until("all run the new release", lambda: ask("upgrade status")["can_finalize"])
 dfs("upgrade finalize")
 until("the new format", lambda: min(formats()) > max(old_formats))
 time.sleep(2)
 report("finalizing")
 assert ask("upgrade status")["protocol"] == new_protocol and "finalize-upgrade" in dfs("audit search --user admin-1")
-assert "upgrade the older one" in run(OLD, f"mount {OLD_MOUNT}").stderr
+os.mkdir("refused")
+assert "upgrade the older one" in run(OLD, "mount refused").stderr
 stop("meta-1")
 assert "use a newer dfs" in run(OLD, f"dev start meta-1 --data {DATA}").stderr
 cluster.dev("start meta-1")
@@ -94,4 +133,9 @@ fresh = mount("fresh")
 for name, writer in writers.items():
     writer.finish(f"{fresh}/{name}")
     print(f"{name}: {writer.count} rounds, no failed call")
+dfs("backup restore repository restored")
+for name in ("before", "forward", "back"):
+    for top in ("restored", f"{fresh}/kept", f"{fresh}/kept/.snapshots/{name}"):
+        with open(f"{top}/{name}.clone") as clone:
+            assert clone.read() == name * 9_000
 assert max(stalls) < 1

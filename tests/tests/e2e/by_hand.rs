@@ -7,8 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{Hosts, dfs, run, shell};
-use tempfile::TempDir;
+use dfs_tests::{Hosts, Scratch, dfs, run, shell};
 
 /// Server processes, which are killed when dropped.
 #[derive(Default)]
@@ -42,7 +41,7 @@ fn init(at: &Path) {
 
 #[test]
 fn seven_hosts_set_up_by_hand_work_and_strangers_are_refused() {
-    let scratch = TempDir::with_prefix_in("dfs-test-", "/var/tmp").unwrap();
+    let scratch = Scratch::default();
     let cluster = scratch.path().join("cluster");
     init(&cluster);
     let hosts = Hosts::new(7);

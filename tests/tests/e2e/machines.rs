@@ -19,7 +19,6 @@ fn a_lost_machine_is_replaced_and_another_added_under_load() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask long machines"]
 fn joins_that_are_interrupted_go_on() {
     script("interrupted.sh");
 }

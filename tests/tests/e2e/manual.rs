@@ -11,8 +11,7 @@ use std::path::Path;
 use std::process::Command;
 
 use dfs_tests::process::path_with_dfs;
-use dfs_tests::run;
-use tempfile::TempDir;
+use dfs_tests::{Scratch, run};
 
 /// `cargo run` is the program under test. The gate cannot run itself or an installation.
 const MACHINE: &str = r#"
@@ -29,7 +28,8 @@ rm -rf /etc/dfs /usr/sbin/mount.dfs
 export HOME=$PWD/layers/home && cd
 git config --global user.name Test && git config --global user.email test@localhost
 cargo() { case "$*" in "run --release -- "*) dfs "${@:4}" ;; "xtask verify" | "install "*) ;; *) false ;; esac; }
-expect() { [ "$1" = "$2" ] || { echo "FAILED with exit code $1"; tail -n 20 $(find ~ -name '*.log') /dev/null; exit 1; }; }
+expect() { [ "$1" = "$2" ] || { echo "FAILED with exit code $1"; tail -n 20 $(find ~ -name '*.log') /dev/null; keep_logs; exit 1; }; }
+keep_logs() { [ -z "$DFS_TEST_LOGS" ] || find ~ -xdev -name '*.log' -exec cp --backup=numbered -t "$DFS_TEST_LOGS" {} +; }
 set +e -o pipefail
 "#;
 
@@ -76,7 +76,7 @@ fn follow(pages: &[&str], at_least: usize) {
     let texts = pages.iter().map(|page| fs::read_to_string(root.join(page)).unwrap());
     let commands: Vec<String> = texts.flat_map(|text| commands(&text)).collect();
     assert!(commands.len() >= at_least, "{commands:#?}");
-    let scratch = TempDir::with_prefix_in("dfs-test-", "/var/tmp").unwrap();
+    let scratch = Scratch::default();
     fs::write(scratch.path().join("script"), script(&commands)).unwrap();
     // When the shell ends, the kernel ends all processes of its namespace, and so their mounts.
     let mut shell = Command::new("unshare");

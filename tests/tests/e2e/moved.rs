@@ -156,7 +156,7 @@ fn a_metadata_server_is_moved_by_a_verb() {
     let _ = cluster.down().expect_ok("dev down");
 }
 
-/// As described in RECOVERY.md: no server can be informed, so the files are edited by hand and the
+/// No server can be informed, so the files are edited by hand and the
 /// group is informed afterwards.
 #[test]
 fn all_three_metadata_servers_move_at_once() {

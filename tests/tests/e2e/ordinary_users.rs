@@ -213,7 +213,7 @@ if [ ! -e /etc/mtab ]; then
     ln -s /proc/self/mounts /etc/mtab
 fi
 install -m 755 "$DFS" dfs && install -d -o 65534 -g 65534 home && cd home
-setpriv --reuid 65534 --regid 65534 --clear-groups env -i HOME="$PWD" PATH="$PATH" bash -ec '
+setpriv --reuid 65534 --regid 65534 --clear-groups env -i ${TOKIO_WORKER_THREADS:+TOKIO_WORKER_THREADS=$TOKIO_WORKER_THREADS} HOME="$PWD" PATH="$PATH" bash -ec '
     mkdir mnt
     for round in first second; do
         ../dfs dev up mnt > /dev/null
@@ -225,7 +225,7 @@ setpriv --reuid 65534 --regid 65534 --clear-groups env -i HOME="$PWD" PATH="$PAT
 
 #[test]
 fn an_ordinary_user_can_write_to_a_development_cluster_of_their_own() {
-    let scratch = tempfile::TempDir::with_prefix_in("dfs-test-", "/var/tmp").unwrap();
+    let scratch = dfs_tests::Scratch::default();
     let mut shell = std::process::Command::new("unshare");
     shell.args([
         "--mount",

@@ -9,10 +9,20 @@ const EVENTS: u64 = 10;
 
 #[test]
 fn what_an_fsync_answered_is_kept_whoever_asked_and_whatever_was_overwritten() {
+    cut_power(EVENTS);
+}
+
+#[test]
+fn two_power_cuts_of_all_servers_lose_nothing_that_was_synced() {
+    cut_power(2);
+}
+
+#[expect(clippy::print_stdout, reason = "a failure shows its report")]
+fn cut_power(events: u64) {
     let report = power::run(&power::Options {
         seed: 2,
         cuts: u64::MAX,
-        events: EVENTS,
+        events,
         seconds: 180,
         keep: std::env::temp_dir().join("dfs-overwrites"),
         victims: Victims::All,

@@ -23,7 +23,6 @@ fn a_cluster_is_rolled_forward_back_forward_and_finalized() {
 }
 
 #[test]
-#[ignore = "long: cargo xtask long upgrade"]
 fn servers_restart_only_when_the_cluster_can_spare_them() {
     script(&DevCluster::up_on_disk(), "../upgrade/turns");
 }

@@ -39,7 +39,8 @@ impl Source {
         let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
         let source = directory.join("src");
         let within = path.strip_prefix(&source).unwrap_or(path).display().to_string();
-        let is_tests_own = !path.starts_with(&source) || directory.ends_with("tests");
+        let is_tests_own =
+            !path.starts_with(&source) || directory.ends_with("tests") || directory.ends_with("tests/releases");
         let name = path.file_stem().unwrap_or_default();
         Ok(Self {
             path: path.strip_prefix(root).unwrap_or(path).display().to_string(),

@@ -1,4 +1,5 @@
-//! I1: an acknowledged write survives within the bound of its level (docs/concepts/semantics.md, "Levels").
+//! I1: an acknowledged write survives within the bound of its level (docs/concepts/semantics.md,
+//! "Levels").
 //!
 //! - QUORUM, ALL, or ONE if a sync at QUORUM or ALL covers it: the write survives as long as one
 //!   complete member keeps its memory or its disk. After a power cut that took all of them at once

@@ -181,3 +181,23 @@ dfs mount cached -o cache=cache; cmp $M/file cached/file
 fn clients_and_mounts_see_the_same_objects() {
     script(&DevCluster::up(), &format!("{GATEWAYS}{OBJECTS}{ENCRYPTION}{CACHE}"));
 }
+
+const BACKUP_OVER_TLS: &str = r"
+key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+openssl req -x509 $key -subj /CN=authority -keyout ca.key -out ca.pem
+openssl req -x509 $key -subj /CN=dfs -CA ca.pem -CAkey ca.key -keyout key.pem -out cert.pem \
+    -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE
+gateway SECURE --tls-cert cert.pem --tls-key key.pem; R=https${SECURE#http}/backups/site
+install -d -m 777 $M/backups; dfs volume create $M/v; seq 20000 > $M/v/first
+export AWS_CA_BUNDLE=ca.pem; AWS_SECRET_ACCESS_KEY=wrong fails 403 dfs backup init $R
+dfs backup init $R; dfs backup create $M/v --to $R
+seq 5 30000 > $M/v/second; dfs backup create $M/v --to $R
+dfs backup prune $R --keep last=1; is $(ls $M/backups/site/backups | wc -l) 1
+dfs backup check $R; dfs backup restore $R restored; diff -r restored $M/v
+";
+
+#[test]
+fn a_gateway_with_tls_holds_a_backup_repository() {
+    let repository = super::backups::REPOSITORY;
+    script(&DevCluster::up(), &format!("{GATEWAYS}{repository}{BACKUP_OVER_TLS}"));
+}

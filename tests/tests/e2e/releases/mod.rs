@@ -1,9 +1,9 @@
-//! What a release has stored opens, whole, in this program (docs/guides/upgrading.md).
+//! What a release has stored opens, whole, in this program (docs/internals/compatibility.md).
 //!
 //! `tests/releases/clusters/COMMIT` has clusters that a release wrote, and what that release said
 //! about them. They run in a network namespace, where their ports are free, and with their clock
 //! set to the day on which they were written, when their certificates and tokens are valid.
-#![expect(clippy::print_stdout, reason = "a failure shows which cluster it was, and its logs")]
+#![expect(clippy::print_stdout, reason = "a failure shows the cluster's logs")]
 
 mod describe;
 mod site;
@@ -18,28 +18,60 @@ use site::Site;
 
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/releases");
 
-#[test]
-fn every_release_with_key_servers_opens_whole() {
-    every_release("with-key-servers");
+/// One test for each stored cluster.
+macro_rules! clusters {
+    ($($test:ident: $cluster:literal,)*) => {
+        const CLUSTERS: &[&str] = &[$($cluster),*];
+        $(#[test]
+        fn $test() {
+            opens_whole($cluster);
+        })*
+    };
+}
+
+clusters! {
+    release_76cfdf84_with_key_servers_opens_whole: "76cfdf84/with-key-servers",
+    release_76cfdf84_without_key_servers_opens_whole: "76cfdf84/without-key-servers",
+    release_aee6836f_in_byzantine_mode_opens_whole: "aee6836f/byzantine",
+    release_aee6836f_with_key_servers_opens_whole: "aee6836f/with-key-servers",
+    release_aee6836f_without_key_servers_opens_whole: "aee6836f/without-key-servers",
 }
 
 #[test]
-fn every_release_without_key_servers_opens_whole() {
-    every_release("without-key-servers");
+fn every_stored_cluster_has_a_test() {
+    let stored = dfs_tests::shell(&format!("cd {RELEASES}/clusters && LC_ALL=C ls */*.tar.xz"));
+    assert_eq!(stored.split_terminator(".tar.xz\n").collect::<Vec<_>>(), CLUSTERS);
 }
 
-fn every_release(kind: &str) {
-    let clusters = Path::new(RELEASES).join("clusters");
-    assert!(clusters.join("76cfdf84").is_dir(), "the first release is missing");
-    for release in fs::read_dir(clusters).unwrap() {
-        let cluster = release.unwrap().path().join(kind);
-        println!("{}", cluster.display());
-        let expected: Value = serde_json::from_slice(&fs::read(cluster.with_extension("json")).unwrap()).unwrap();
-        let site = Site::new(dfs_tests::process::dfs_binary(), Duration::from_hours(1));
-        site.sh(&format!("tar -xJf {}", cluster.with_extension("tar.xz").display()));
-        site.up("");
+fn opens_whole(cluster: &str) {
+    let cluster = Path::new(RELEASES).join("clusters").join(cluster);
+    let expected: Value = serde_json::from_slice(&fs::read(cluster.with_extension("json")).unwrap()).unwrap();
+    let site = Site::new(dfs_tests::process::dfs_binary(), Duration::from_hours(1));
+    site.sh(&format!("tar -xJf {}", cluster.with_extension("tar.xz").display()));
+    site.up("");
+    if cluster.ends_with("byzantine") {
+        every_voter_has_everything(&site, &expected);
+    } else {
         every_leader_has_everything(&site, &expected);
-        everything_works(&site);
+    }
+    // Releases before aee6836f have no such list.
+    for script in fs::read_to_string(site.path("kept/features"))
+        .unwrap_or_default()
+        .lines()
+    {
+        site.sh(&format!("{RELEASES}/features/{script} check"));
+    }
+    everything_works(&site);
+}
+
+/// An answer needs three equal ones, so while one server is down all others must have it.
+fn every_voter_has_everything(site: &Site, expected: &Value) {
+    for absent in ["meta-4", "meta-1"] {
+        site.sh(&format!("dfs dev kill {absent}"));
+        dfs_tests::drop_caches(&site.path("mnt"));
+        describe::compare(site, expected);
+        site.sh(&format!("dfs dev start {absent}"));
+        site.wait_healthy();
     }
 }
 
@@ -95,6 +127,7 @@ fn everything_works(site: &Site) {
         site.sh("dfs keys rotate mnt/project --wait && dfs verify mnt/project");
     }
     site.sh("dfs audit export trail && dfs audit verify trail --ca data/credentials/ca.pem");
+    site.sh("dfs upgrade finalize --force");
     // What this program has written to the old directories opens too.
     site.sh("for at in alice bob site; do dfs umount $at; done && dfs dev down");
     site.up("");

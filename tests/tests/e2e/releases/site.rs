@@ -7,37 +7,38 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use dfs_tests::process::FAKETIME_LIBRARY;
-use dfs_tests::{Finished, Hosts, run, shell};
-use tempfile::TempDir;
+use dfs_tests::{Finished, Hosts, Scratch, run, shell};
 
 /// 2026-03-01, when every cluster is written. Its certificates have expired by any real date on
 /// which it is opened, so a test that depends on that date fails at once.
 const WRITTEN_AT: Duration = Duration::from_hours(20_513 * 24);
 
 pub(super) struct Site {
-    directory: TempDir,
+    directory: Scratch,
     _network: Hosts,
 }
 
 impl Site {
     /// `age`: the time since the cluster was written.
     pub(super) fn new(program: &Path, age: Duration) -> Self {
-        let directory = TempDir::with_prefix_in("dfs-test-", "/var/tmp").unwrap();
+        let directory = Scratch::default();
         let network = Hosts::new(1);
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         let off = i128::from((WRITTEN_AT + age).as_secs()) - i128::from(now.as_secs());
-        let wrapper = format!(
-            "#!/bin/sh\nexec nsenter {} env LD_PRELOAD={} FAKETIME={off:+} FAKETIME_DONT_FAKE_MONOTONIC=1 '{}' \"$@\"\n",
+        let inside = format!(
+            "#!/bin/sh\nexec nsenter {} env LD_PRELOAD={} FAKETIME={off:+} FAKETIME_DONT_FAKE_MONOTONIC=1 \"$@\"\n",
             network.namespace_option(1),
             shell(FAKETIME_LIBRARY).trim(),
-            program.display()
         );
         for name in ["bin", "mnt"] {
             fs::create_dir(directory.path().join(name)).unwrap();
         }
-        let dfs = directory.path().join("bin/dfs");
-        fs::write(&dfs, wrapper).unwrap();
-        fs::set_permissions(dfs, fs::Permissions::from_mode(0o755)).unwrap();
+        let dfs = format!("#!/bin/sh\nexec inside '{}' \"$@\"\n", program.display());
+        for (name, script) in [("bin/inside", inside), ("bin/dfs", dfs)] {
+            let path = directory.path().join(name);
+            fs::write(&path, script).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        }
         Self {
             directory,
             _network: network,

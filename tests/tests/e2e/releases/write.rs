@@ -18,7 +18,11 @@ fn a_release_writes_its_clusters() {
     let variable = |name| PathBuf::from(std::env::var_os(name).expect(name));
     let (program, directory) = (variable("DFS_RELEASE"), variable("DFS_RELEASE_CLUSTERS"));
     let written = tempfile::tempdir_in(RELEASES).unwrap();
-    for (kind, arguments) in [("with-key-servers", ""), ("without-key-servers", "--keys 0")] {
+    for (kind, arguments) in [
+        ("with-key-servers", ""),
+        ("without-key-servers", "--keys 0"),
+        ("byzantine", "--byzantine"),
+    ] {
         write(&program, arguments, &written.path().join(kind));
     }
     fs::create_dir_all(directory.parent().unwrap()).unwrap();
@@ -35,6 +39,9 @@ fn write(program: &Path, arguments: &str, to: &Path) {
     site.up("");
     keep_state(&site, "meta-2");
     site.sh(&format!("{RELEASES}/fill.sh"));
+    site.sh(&format!(
+        "for script in {RELEASES}/features/*.sh; do $script fill; basename $script >> kept/features; done"
+    ));
     // A clean stop leaves checkpoints of the stores, and what follows is only in their logs.
     site.sh("dfs dev down");
     site.up("");
@@ -58,7 +65,7 @@ fn write(program: &Path, arguments: &str, to: &Path) {
     drop(appended);
     site.sh("dfs dev down --force");
 
-    site.sh("ls data/nodes/meta-1/data/raft/snapshots/*");
+    site.sh("ls data/nodes/meta-1/data/*/snapshots/*");
     site.sh(
         "for name in meta-2 meta-3; do rm -r data/nodes/$name/data/state && mv $name data/nodes/$name/data/state; done",
     );

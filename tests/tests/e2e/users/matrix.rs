@@ -1,5 +1,5 @@
-//! Executes the table of docs/concepts/semantics.md with system calls on two mounts, while the metadata
-//! leader dies. Then other programs check the audit trail of all that.
+//! Executes the table of docs/concepts/semantics.md with system calls on two mounts, while the
+//! metadata leader dies. Then other programs check the audit trail of all that.
 
 use std::fs;
 use std::time::Instant;

@@ -363,6 +363,11 @@ fn a_server_that_lies_to_everybody_changes_nothing() {
     );
 }
 
+#[test]
+fn a_forged_snapshot_is_not_installed() {
+    stage().play(&[Lie::Snapshot], Place::Backup);
+}
+
 /// `DFS_LIES=Time,Keys` chooses some.
 #[test]
 #[ignore = "long: cargo xtask long byzantine"]
