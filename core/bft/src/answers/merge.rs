@@ -3,6 +3,7 @@
 //! A right needs three servers. A warning needs one if it is always safe to follow, and otherwise
 //! two. Of figures and clocks the median counts, which lies between two honest ones.
 
+use dfs_common::Result;
 use dfs_common::wire::byzantine::{MEMBERS, QUORUM, WITNESSES};
 use dfs_common::wire::gateway::GatewayAnswer;
 use dfs_common::wire::keys::KeyServerAnswer;
@@ -91,6 +92,13 @@ pub(super) fn merge(first: &R, all: &[&R]) -> Verdict {
     };
     let mut patience_ms = 0;
 
+    if let R::Read(own) | R::Leased(LeasedAnswer::Read { answers: own, .. }) = &mut response {
+        for theirs in parts!(all, R::Read(it) | R::Leased(LeasedAnswer::Read { answers: it, .. }) => it) {
+            own.iter_mut()
+                .zip(theirs)
+                .for_each(|(own, theirs)| adopt_marks(own, theirs));
+        }
+    }
     match &mut response {
         R::Failed(error) => {
             if let Some(said) = common(&parts!(all, R::Failed(it) => it), WITNESSES) {
@@ -144,6 +152,18 @@ pub(super) fn merge(first: &R, all: &[&R]) -> Verdict {
         _ => {}
     }
     Verdict { response, patience_ms }
+}
+
+/// A listing marks a file with a `change` of 0 if another mount may have buffered writes to it.
+/// Each server judges that from its own memory, and one that has restarted suspects every file. A
+/// mark only makes the mount ask about the file again, so one server's is enough.
+pub(super) fn adopt_marks(own: &mut Result<NamespaceAnswer>, other: &Result<NamespaceAnswer>) {
+    use NamespaceAnswer::Directory;
+    if let (Ok(Directory { entries: own, .. }), Ok(Directory { entries: theirs, .. })) = (own, other) {
+        for (own, _) in own.iter_mut().zip(theirs).filter(|(_, it)| it.attributes.change == 0) {
+            own.attributes.change = 0;
+        }
+    }
 }
 
 fn grant(all: &[&Grant]) -> Option<Grant> {

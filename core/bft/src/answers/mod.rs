@@ -138,6 +138,12 @@ fn changes_agree(one: &ChangeAnswer, other: &ChangeAnswer) -> bool {
 fn reads_agree((one, other): (&Result<NamespaceAnswer>, &Result<NamespaceAnswer>)) -> bool {
     match (one, other) {
         (Ok(NamespaceAnswer::StatFs(_)), Ok(NamespaceAnswer::StatFs(_))) => true,
+        (Ok(NamespaceAnswer::Directory { .. }), Ok(NamespaceAnswer::Directory { .. })) if one != other => {
+            let (mut one, mut other) = (one.clone(), other.clone());
+            merge::adopt_marks(&mut one, &other);
+            merge::adopt_marks(&mut other, &one);
+            one == other
+        }
         (Err(a), Err(b)) => a.code == b.code,
         _ => one == other,
     }
@@ -155,4 +161,32 @@ fn statuses_agree(one: &ClusterStatus, other: &ClusterStatus) -> bool {
     let (a, b) = (&one.routing, &other.routing);
     (one.leader, &one.banned, alive(one)) == (other.leader, &other.banned, alive(other))
         && (a.version, &a.nodes, &a.chains, &a.moved) == (b.version, &b.nodes, &b.chains, &b.moved)
+}
+
+#[cfg(test)]
+mod tests {
+    use dfs_common::wire::namespace::DirectoryEntry;
+
+    use super::*;
+
+    fn listing(change: u64, length_bytes: u64) -> MetaResponse {
+        let mut entry: DirectoryEntry = dfs_fuzz::Fuzzer::new(1).make();
+        (entry.attributes.change, entry.attributes.length_bytes) = (change, length_bytes);
+        let (entries, end) = (vec![entry], true);
+        MetaResponse::Read(vec![Ok(NamespaceAnswer::Directory { entries, end })])
+    }
+
+    #[test]
+    fn a_listing_counts_although_only_some_servers_suspect_a_writer() {
+        let (plain, marked) = (listing(5, 100), listing(0, 100));
+        let verdict = |answers: [&MetaResponse; 3]| tally(&answers).map(|verdict| verdict.response);
+        for at in 0..3 {
+            let mut answers = [&plain; 3];
+            answers[at] = &marked;
+            assert_eq!(verdict(answers), Some(marked.clone()));
+        }
+        assert_eq!(verdict([&plain; 3]), Some(plain.clone()));
+        assert_eq!(verdict([&plain, &plain, &listing(6, 100)]), None);
+        assert_eq!(verdict([&plain, &plain, &listing(0, 101)]), None);
+    }
 }
