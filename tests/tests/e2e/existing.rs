@@ -177,9 +177,9 @@ fn files_of_a_large_directory_are_looked_up_and_renamed_in_any_order_without_a_r
     let _ = dfs(["umount", maker.to_str().unwrap()]).expect_ok("umount");
     let (first, other) = (cluster.mount.clone(), cluster.mount_again());
     let in_few_requests = |what: &str, work: &dyn Fn(u32)| {
-        let before = metadata_requests(&cluster);
-        scattered().for_each(work);
-        let made = metadata_requests(&cluster) - before;
+        let made = metadata_requests(&cluster, || {
+            scattered().for_each(work);
+        });
         assert!(made < f64::from(LARGE / 2), "{made} requests to {what} {LARGE} files");
     };
     // Nobody is asked for what the maker held by now.
@@ -214,11 +214,11 @@ fn files_of_a_listed_directory_are_renamed_in_its_order_without_a_request_for_ea
     thread::sleep(Duration::from_millis(2_200));
     let listing = fs::read_dir(cluster.mount.join("large")).unwrap();
     let paths: Vec<_> = listing.map(|entry| entry.unwrap().path()).collect();
-    let before = metadata_requests(&cluster);
-    for path in &paths {
-        fs::rename(path, path.with_extension("old")).unwrap();
-    }
-    let made = metadata_requests(&cluster) - before;
+    let made = metadata_requests(&cluster, || {
+        for path in &paths {
+            fs::rename(path, path.with_extension("old")).unwrap();
+        }
+    });
     assert!(made < f64::from(LARGE / 2), "{made} requests");
     assert!(paths.iter().all(|path| path.with_extension("old").exists()));
 }

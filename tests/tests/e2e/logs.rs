@@ -81,7 +81,9 @@ fn live_and_lose_a_server() -> Option<()> {
         .unwrap();
     cluster.kill(away);
     thread::sleep(Duration::from_secs(6));
-    let is_named = |line: &String| line.contains(&format!("metadata server {}", &away["meta-".len()..]));
+    let is_named = |line: &String| {
+        line.starts_with("meta") && line.contains(&format!("server {} of this group", &away["meta-".len()..]))
+    };
     let told = judge(
         &cluster,
         &format!("{away} is away, which is to be said once"),

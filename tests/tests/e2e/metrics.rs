@@ -114,13 +114,25 @@ fn addresses(cluster: &DevCluster) -> BTreeMap<String, String> {
     rows.map(|row| (text(&row["name"]), text(&row["metrics"]))).collect()
 }
 
-/// How many requests the metadata servers have answered.
-pub(crate) fn metadata_requests(cluster: &DevCluster) -> f64 {
+/// How many requests of mounts the metadata servers answer during `work`: reads and leases
+/// together, or changes if those are more. Heartbeats and consensus go by the clock, and would
+/// count how slow the machine is.
+pub(crate) fn metadata_requests(cluster: &DevCluster, work: impl FnOnce()) -> f64 {
+    let count = || [&["read", "lease"][..], &["change"]].map(|classes| requests_so_far(cluster, classes));
+    let before = count();
+    work();
+    let after = count();
+    assert!(after[0] > 0.0 && after[1] > 0.0, "nothing is counted");
+    (after[0] - before[0]).max(after[1] - before[1])
+}
+
+fn requests_so_far(cluster: &DevCluster, classes: &[&str]) -> f64 {
     let servers = addresses(cluster)
         .into_iter()
         .filter(|(name, _)| name.starts_with("meta"));
     let samples = servers.flat_map(|(_, address)| fetch(&address, CLASSIC).0);
     let counts = samples.filter(|(name, ..)| name == "dfs_metadata_request_duration_seconds_count");
+    let counts = counts.filter(|(_, labels, _)| classes.contains(&labels["operation"].as_str()));
     counts.map(|(.., count)| count).sum()
 }
 

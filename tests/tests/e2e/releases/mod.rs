@@ -54,6 +54,12 @@ fn opens_whole(cluster: &str) {
     } else {
         every_leader_has_everything(&site, &expected);
     }
+    // The mount that was killed with the cluster would delay a snapshot until its session expires.
+    site.sh(
+        r#"for dead in $(dfs session list -o json | jq '.[] | select(.mount | endswith(env.PWD + "/mnt") | not).session'); do
+            dfs session evict $dead || true
+        done"#,
+    );
     // Releases before aee6836f have no such list.
     for script in fs::read_to_string(site.path("kept/features"))
         .unwrap_or_default()
