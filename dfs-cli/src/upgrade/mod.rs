@@ -34,13 +34,9 @@ async fn finalize(cluster: &ClusterArgs, silent: Silent) -> Outcome {
     let (client, protocol) = (cluster::status::connect(cluster).await?, PROTOCOL_VERSION);
     let finalized = client.finalize_upgrade(Finalize { protocol, silent }).await;
     client.close().await;
-    match finalized {
-        Err(error) => Err(Failure::plain(error)),
-        Ok(()) => {
-            output::line(&format!(
-                "the cluster has protocol {protocol}, and refuses earlier programs"
-            ));
-            Ok(Code::Ok)
-        }
-    }
+    finalized.map_err(Failure::plain)?;
+    output::line(&format!(
+        "the cluster has protocol {protocol}, and refuses earlier programs"
+    ));
+    Ok(Code::Ok)
 }

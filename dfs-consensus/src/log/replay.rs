@@ -6,7 +6,9 @@
 
 use std::collections::VecDeque;
 
-use super::record::{ALIGNMENT_BYTES, Found, RecordKind, SEGMENT_HEADER_BYTES, SegmentHeader, decode_record};
+use super::record::{
+    ALIGNMENT_BYTES, Found, RECORD_MAGIC, RecordKind, SEGMENT_HEADER_BYTES, SegmentHeader, decode_record,
+};
 use crate::types::LogId;
 
 /// Where an entry is stored.
@@ -178,6 +180,8 @@ impl Replay {
 fn later_record_that_relies_on(bytes: &[u8], end: usize) -> Option<usize> {
     (end..bytes.len())
         .step_by(ALIGNMENT_BYTES)
+        // Every start searches the unused rest of a segment, which has millions of places.
+        .filter(|&at| bytes[at] == RECORD_MAGIC[0])
         .find(|&at| matches!(decode_record(&bytes[at..]), Found::Record(record, _) if record.synced > end as u64))
 }
 
