@@ -1,5 +1,5 @@
 //! Protects the wire format against accidental changes: each message here must encode to the bytes
-//! in `golden.txt` and decode from them. After a deliberate change, raise `PROTOCOL_VERSION` and
+//! in `golden.txt` and decode from them. A released message never changes. After adding a new one,
 //! regenerate the file with `UPDATE_GOLDEN=1 cargo test -p dfs-common`.
 #![allow(clippy::too_many_lines, clippy::disallowed_methods, reason = "rules for the product")]
 #![allow(

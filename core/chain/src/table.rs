@@ -115,7 +115,7 @@ pub fn table_markdown() -> String {
     let mut text = String::from(
         "# Chains: states and transitions\n\n\
          A test in dfs-chain prints this file from `next_chain`; do not edit it. [The design of\n\
-         chains](design/chains.md) explains complete members, and chains that are settled or rest.\n\n\
+         chains](chains.md) explains complete members, and chains that are settled or rest.\n\n\
          | letter | state | meaning |\n\
          |---|---|---|\n\
          | S | serving | in sync: takes part in every write, serves reads |\n\

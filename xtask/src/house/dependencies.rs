@@ -24,7 +24,9 @@ fn faults(package: &Package) -> Vec<String> {
         }
     }
     for name in listed(&package.manifest, "[dev-dependencies]") {
-        if normal.contains(&name) {
+        let for_tests = package.manifest.split("[dev-dependencies]").nth(1).unwrap_or("");
+        let adds_features = for_tests.contains(&format!("\n{name} = {{ workspace = true, features"));
+        if normal.contains(&name) && !adds_features {
             found.push(format!("{}: {name} is listed twice", package.name));
         }
         if !package.sources.iter().any(|source: &Source| source.names(name)) {
