@@ -2,6 +2,7 @@
 
 use std::io::{ErrorKind, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
 
 use dfs_common::InodeId;
 use dfs_common::wire::feed::{EventKind, EventQuery, EventStart, FileEvent, PathOrigin};
@@ -34,6 +35,18 @@ fn concerns(event: &FileEvent, (only, inode): (Option<&[u8]>, InodeId)) -> bool 
     only.is_none() || is_named || (event.path.is_none() && event.inode.is_none_or(|it| it == inode))
 }
 
+/// The event of a rename can overtake its answer to the mount, and until that arrives the kernel
+/// still resolves the old name. So this looks for two seconds.
+async fn has_left(mut is_there: impl FnMut() -> bool) -> bool {
+    for _ in 0..40 {
+        if !is_there() {
+            return true;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    false
+}
+
 async fn print_events(arguments: &WatchArgs) -> Outcome {
     let named = Place::of_directory(&arguments.path)?;
     let inode = named.inode()?;
@@ -60,11 +73,10 @@ async fn print_events(arguments: &WatchArgs) -> Outcome {
     loop {
         let is_move = |event: &FileEvent| event.kind == EventKind::Moved;
         // An earlier move may be the one that brought the directory here.
-        let moved_away = page
-            .events
-            .iter()
-            .position(is_move)
-            .filter(|_| place.inode().ok() != Some(query.directory));
+        let moved_away = match page.events.iter().position(is_move) {
+            Some(at) if has_left(|| place.inode().ok() == Some(query.directory)).await => Some(at),
+            _ => None,
+        };
         let events = page.events[..moved_away.unwrap_or(page.events.len())].iter();
         let events = events.filter(|event| !is_move(event) && concerns(event, (only.as_deref(), inode)));
         let lines = events
@@ -87,4 +99,16 @@ async fn print_events(arguments: &WatchArgs) -> Outcome {
     }
     source.client.close().await;
     Ok(Code::Ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_move_counts_although_the_kernel_learns_of_it_later() {
+        let answered = tokio::time::Instant::now() + Duration::from_millis(300);
+        assert!(has_left(|| tokio::time::Instant::now() < answered).await);
+        assert!(!has_left(|| true).await);
+    }
 }
