@@ -12,6 +12,7 @@ use dfs_common::{
 use super::event::ChainEvent;
 use super::next::next_chain;
 use super::plan::plan_chains;
+use super::turns::give_way;
 use crate::event::ClusterEvent;
 
 /// Applies a batch of events to the table. Returns whether anything changed; if so, the table's
@@ -35,6 +36,7 @@ pub fn apply(routing: &mut RoutingTable, events: &[ClusterEvent]) -> bool {
             ClusterEvent::Leave { chain, epoch, node } => (chain, ChainEvent::Leave { node, epoch }),
             ClusterEvent::Renew { chain, epoch } => (chain, ChainEvent::Renew { epoch }),
             ClusterEvent::Rotate { chain, epoch } => (chain, ChainEvent::Rotate { epoch }),
+            ClusterEvent::GiveWay { .. } => continue,
             ClusterEvent::NodeUp { node, .. } | ClusterEvent::NodeDown { node, .. } => {
                 moving.insert(node);
                 let (touched, event) = register(routing, event, &moves);
@@ -60,6 +62,15 @@ pub fn apply(routing: &mut RoutingTable, events: &[ClusterEvent]) -> bool {
                 *chain = next;
                 changed = true;
             }
+        }
+    }
+    // These come last, so that they outdate no other event of the batch.
+    for event in events {
+        if let ClusterEvent::GiveWay { chain, epoch } = *event
+            && let Some(next) = routing.chain(chain).filter(|it| it.epoch == epoch).and_then(give_way)
+        {
+            routing.chains.insert(chain, next);
+            changed = true;
         }
     }
     changed |= create_first_table(routing);

@@ -84,6 +84,11 @@ pub enum ClusterEvent {
         after: Option<ChainTableId>,
         chains: Vec<[StorageId; REPLICATION_TARGET]>,
     },
+    /// The member that syncs in this epoch waits behind all others. From protocol 37 on.
+    GiveWay {
+        chain: ChainId,
+        epoch: Epoch,
+    },
 }
 
 /// Events that affect one chain.

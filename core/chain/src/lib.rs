@@ -28,6 +28,7 @@ mod reports;
 mod rotation;
 mod servers;
 mod table;
+mod turns;
 mod way_out;
 
 pub use apply::{apply, refused};

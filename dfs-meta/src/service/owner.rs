@@ -21,7 +21,9 @@ use tracing::{error, info, warn};
 
 use super::ask::{Ask, Purgeable};
 use super::clock::Moment;
-use super::leader::{Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Survey, Trusted, Weights, stat_fs};
+use super::leader::{
+    Bystanders, Fence, Leader, Leases, Moves, Quorum, Sessions, Survey, Trusted, Turns, Weights, stat_fs,
+};
 use super::shared::{Applied, Shared};
 use super::tasks::Task;
 use dfs_chain::complete_reports;
@@ -116,6 +118,7 @@ struct Term {
     settled: BTreeSet<(ChainId, Epoch)>,
     /// Chains that came to rest or left it, for the next proposal. Bounded in the same way.
     rests: BTreeMap<(ChainId, Epoch), Rest>,
+    turns: Turns,
     next_look: Moment,
     next_survey: Moment,
     next_rests: Moment,
@@ -251,6 +254,7 @@ async fn follow(term: &mut Option<Term>, leadership: Leadership, shared: &Arc<Sh
         resyncs: Vec::new(),
         settled: BTreeSet::new(),
         rests: BTreeMap::new(),
+        turns: Turns::default(),
         next_look: now,
         next_survey: now,
         next_rests: now,
@@ -541,6 +545,12 @@ impl Term {
             self.decide(now, &table, &mut events);
             if is_survey_due {
                 events.extend(self.leader.weights.events(now, &table, self.leader.leases.disks()));
+                let (leases, protocol) = (&self.leader.leases, shared.state.protocol().unwrap_or(0));
+                let resyncs = leases.reports().flat_map(|(_, report)| &report.resyncs);
+                let turns = self
+                    .turns
+                    .events((now, protocol), &table, &leases.disks().collect(), resyncs);
+                events.extend(turns.into_iter().take(BATCH_MAX));
             }
         }
         if shared.byzantine.is_some() {

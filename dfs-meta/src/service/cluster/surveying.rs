@@ -69,6 +69,7 @@ pub(crate) fn log(event: &ClusterEvent, leases: &Leases) {
         ClusterEvent::Rotate { chain, .. } => {
             info!(%chain, "the chain's head becomes its tail, so that all nodes head their share of the chains");
         }
+        ClusterEvent::GiveWay { chain, .. } => info!(%chain, "a full storage node lets another one sync first"),
         ClusterEvent::Renew { chain, .. } => info!(%chain, "nobody leaves the chain after all"),
         ClusterEvent::Located { server, location } => debug!(%server, ?location, "a server has reported its location"),
         ClusterEvent::Weighted { node, weight } => debug!(%node, weight, "a storage node has a new weight"),

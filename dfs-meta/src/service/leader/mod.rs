@@ -9,6 +9,7 @@ mod sessions;
 mod survey;
 mod suspects;
 mod trust;
+mod turns;
 mod usage;
 mod weights;
 
@@ -18,6 +19,7 @@ pub use moves::Moves;
 pub(super) use sessions::{Bystanders, Heard, Sessions};
 pub use survey::Survey;
 pub(super) use trust::Trusted;
+pub(super) use turns::Turns;
 pub(super) use usage::stat_fs;
 pub use weights::Weights;
 
