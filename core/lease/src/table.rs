@@ -600,6 +600,14 @@ impl LeaseTable {
         is_alone.then(|| self.reading())
     }
 
+    /// The sessions that may stand in the way of others until [`Self::ended`]. Some come twice.
+    pub fn known_sessions(&self) -> impl Iterator<Item = SessionId> {
+        let writers = self.pauses.earlier.iter().chain(self.pauses.written.keys());
+        let holders = self.sessions.keys().chain(self.holds.keys()).chain(self.volumes.keys());
+        let runners = self.programs.values().flat_map(BTreeMap::keys);
+        holders.chain(writers).chain(runners).copied()
+    }
+
     /// The session has ended, after it stopped relying on its leases.
     pub fn ended(&mut self, now_ms: u64, session: SessionId) {
         self.leave_unfenced(now_ms, session);

@@ -150,6 +150,17 @@ pub(crate) async fn end_all(shared: &Shared, sessions: Vec<SessionId>, mount: Mo
     forget(shared, sessions, mount, until).await
 }
 
+/// The request that ends a session may time out or be dropped before it has cleaned up. In
+/// Byzantine mode it may not reach this server at all.
+pub(crate) async fn forget_ended(shared: &Shared, until: Instant) -> Result<()> {
+    let (_, list) = shared.state.live_sessions()?;
+    let ended: Vec<_> = shared.leases(|table, _| table.known_sessions().filter(|&it| !list.admits(it)).collect())?;
+    if ended.is_empty() {
+        return Ok(());
+    }
+    forget(shared, ended, Mount::MayRun, until).await
+}
+
 /// Drops what the leader keeps for sessions that have ended.
 async fn forget(shared: &Shared, sessions: Vec<SessionId>, mount: Mount, until: Instant) -> Result<()> {
     if mount == Mount::MayRun

@@ -156,6 +156,8 @@ impl Shared {
             match wait.ok_or_else(not_leader)? {
                 PauseWait::Nothing => return Ok(pausing),
                 PauseWait::Busy(session) | PauseWait::Silent(session) if !self.state.has_session(session)? => {
+                    // An evicted mount may still write until every storage node refuses it.
+                    self.fence_off(session, until).await?;
                     self.end_leases(&[session]);
                 }
                 PauseWait::Silent(session) => return Err(self.unpaused(session, SILENT)),

@@ -4,17 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::{Result, SessionId};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::Task;
 use crate::service::ask::Ask;
 use crate::service::chore::Chore;
+use crate::service::files::sessions::forget_ended;
 use crate::service::shared::Shared;
 use dfs_namespace::command::CommandKind;
 
 /// Short compared with the lease of a session.
 const EVERY: Duration = Duration::from_secs(1);
+
+/// A sweep reads all sessions, and rarely finds anything.
+const ROUNDS_PER_SWEEP: u64 = 3;
 
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(5);
 
@@ -29,10 +34,10 @@ impl Task for Expire {
 
     async fn run(self, shared: Arc<Shared>, shutdown: CancellationToken) {
         let work = async {
-            loop {
+            for round in 1.. {
                 tokio::time::sleep(EVERY).await;
-                if let Err(e) = once(&shared).await {
-                    warn!(error = %e, "expired sessions could not be ended; tried again");
+                if let Err(e) = once(&shared, round).await {
+                    warn!(error = %e, "sessions could not be ended or cleaned up; tried again");
                 }
             }
         };
@@ -40,7 +45,7 @@ impl Task for Expire {
     }
 }
 
-async fn once(shared: &Shared) -> Result<()> {
+async fn once(shared: &Shared, round: u64) -> Result<()> {
     if !shared.leads() {
         return Ok(());
     }
@@ -48,6 +53,9 @@ async fn once(shared: &Shared) -> Result<()> {
     for sessions in expired.chunks(BATCH_MAX) {
         shared.suggest(|| Chore::Expire(sessions.to_vec()));
         end(shared, sessions.to_vec()).await?;
+    }
+    if round.is_multiple_of(ROUNDS_PER_SWEEP) {
+        forget_ended(shared, Instant::now() + EVERY).await?;
     }
     Ok(())
 }

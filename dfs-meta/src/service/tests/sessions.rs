@@ -130,6 +130,37 @@ async fn an_eviction_waits_for_storage_nodes_to_know_of_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_eviction_that_timed_out_blocks_no_snapshot_once_storage_nodes_know_of_it() {
+    let world = World::start();
+    world.storage().await;
+    let (session, volume) = (world.session().await, dfs_common::VolumeId::DEFAULT);
+    world.shared.admit_writer(session, volume).await.unwrap();
+    world.beat_all().await;
+    *world.deaf.lock() = true;
+    let evict = dfs_common::wire::meta::Update::EvictSession(session).once();
+    let admin = NodeName::new(Role::Admin, 1);
+    let waited = dispatch::answer(&world.shared, admin, evict, Duration::from_millis(300)).await;
+    assert!(matches!(waited, MetaResponse::Failed(_)), "{waited:?}");
+    let in_the_way = || {
+        let much_later =
+            |table: &mut dfs_lease::LeaseTable, now_ms| table.silent_writer(now_ms + 60_000, &[volume].into());
+        world.shared.leases(much_later).unwrap()
+    };
+    assert_eq!(in_the_way(), Some(session));
+    *world.deaf.lock() = false;
+    let start = Instant::now();
+    while in_the_way().is_some() {
+        assert!(
+            start.elapsed() < Duration::from_secs(10),
+            "the ended session still counts"
+        );
+        world.beat_all().await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_length_is_found_when_storage_nodes_know_that_its_writer_has_ended() {
     let world = World::start();
     world.storage().await;
