@@ -5,12 +5,22 @@
 //! no disk, so a slow disk is not mistaken for silence. If no quorum has answered for a while, the
 //! leader resigns and sends nothing for longer than an election takes. If nobody was elected in
 //! that time (because nobody could be), it resumes.
+//!
+//! The heartbeats of an idle group involve no disk either, so their answers replace most polls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use super::confirm::HEARTBEAT_EVERY_MS;
+
 /// How often a leader polls the others.
 pub(super) const ASK_EVERY_MS: u64 = 60;
+
+/// An answered heartbeat replaces the polls until the next one should have been answered.
+const SPARES: Duration = Duration::from_millis(HEARTBEAT_EVERY_MS + 15);
+
+/// Polls also carry clocks and reports, so only this many in a row are left out.
+const SPARED_MAX: u32 = 4;
 
 /// A leader without answers from a quorum for this long is deaf. A busy machine delays the answers
 /// of two others for less time.
@@ -40,6 +50,8 @@ pub(super) struct Hearing {
     /// Per server, when the newest question that it answered was sent; without an answer, when
     /// counting began.
     heard: BTreeMap<u64, Instant>,
+    /// Per server, when its newest answered heartbeat was sent, and the polls left out in a row.
+    beats: BTreeMap<u64, (Instant, u32)>,
     asked: Instant,
     mute_until: Option<Instant>,
     made_way: Option<Instant>,
@@ -55,6 +67,7 @@ impl Hearing {
             others: members.iter().copied().filter(|&member| member != me).collect(),
             term: 0,
             heard: BTreeMap::new(),
+            beats: BTreeMap::new(),
             asked: now,
             mute_until: None,
             made_way: None,
@@ -73,6 +86,7 @@ impl Hearing {
             self.term = term;
             self.mute_until = None;
             self.silent.clear();
+            self.beats.clear();
             self.hear_all(now);
         } else if pause > Duration::from_millis(3 * ASK_EVERY_MS) {
             // This server was paused and did not ask, so nobody could answer.
@@ -133,6 +147,25 @@ impl Hearing {
         }
     }
 
+    /// A server has answered an append without entries.
+    pub(super) fn answered_heartbeat(&mut self, by: u64, sent: Instant) {
+        self.answered(by, sent);
+        // After a gap it may be another process, whose report is needed at once.
+        let before = self.beats.get(&by).filter(|(last, _)| sent <= *last + SPARES);
+        let spared = before.map_or(SPARED_MAX, |&(_, spared)| spared);
+        self.beats.insert(by, (sent, spared));
+    }
+
+    /// Whether this round of polls includes that server.
+    pub(super) fn polls(&mut self, other: u64, now: Instant) -> bool {
+        let Some((sent, spared)) = self.beats.get_mut(&other) else {
+            return true;
+        };
+        let is_due = *spared >= SPARED_MAX || now.saturating_duration_since(*sent) > SPARES;
+        *spared = if is_due { 0 } else { *spared + 1 };
+        is_due
+    }
+
     /// The changes since the last call: the beginning and the end of each silence, once each.
     pub(super) fn take_news(&mut self) -> Vec<News> {
         std::mem::take(&mut self.news)
@@ -179,6 +212,31 @@ mod tests {
             }
             deaf
         }
+    }
+
+    #[test]
+    fn answered_heartbeats_replace_most_polls_and_deafness_is_found_as_early() {
+        const CUT_MS: u64 = 6_000;
+        let World { mut hearing, start, .. } = World::new(&[1, 2, 3]);
+        let mut polls = Vec::new();
+        let deaf = (0..2 * CUT_MS).find(|&ms| {
+            let now = start + Duration::from_millis(ms);
+            if ms % HEARTBEAT_EVERY_MS == 0 && ms <= CUT_MS {
+                hearing.answered_heartbeat(2, now);
+            }
+            let is_round = ms % ASK_EVERY_MS == 0;
+            polls.extend((is_round && hearing.polls(2, now)).then_some(ms));
+            is_round && hearing.ask(5, now)
+        });
+        assert_eq!(deaf, Some(CUT_MS + DEAF_MS + ASK_EVERY_MS));
+        assert!(
+            polls.len() < 30 && polls.windows(2).all(|two| two[1] - two[0] <= 300),
+            "{polls:?}"
+        );
+        assert!(
+            polls.ends_with(&[120, 180, 240, 300, 360].map(|ms| CUT_MS + ms)),
+            "{polls:?}"
+        );
     }
 
     #[test]

@@ -76,6 +76,9 @@ impl Listening {
                 );
             }
             for &member in self.members.iter().filter(|&&member| member != self.me) {
+                if !(deaf || resigns || self.hearing.lock().polls(member.0, now)) {
+                    continue;
+                }
                 let (transport, hearing) = (Arc::clone(&self.transport), Arc::clone(&self.hearing));
                 let (clocks, self_reports) = (Arc::clone(&self.clocks), Arc::clone(&self.self_reports));
                 // The deadline keeps at most DEAF_MS / ASK_EVERY_MS in flight to each server.

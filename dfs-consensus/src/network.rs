@@ -242,8 +242,11 @@ impl RaftNetwork<TypeConfig> for Link {
             return Ok(AppendEntriesResponse::Success);
         }
         rpc.leader_commit = self.commit_to_send(rpc.leader_commit);
-        let sent = BootInstant::now();
+        let (sent, asked) = (BootInstant::now(), Instant::now());
         let mut answer = self.ask(KIND_APPEND, &rpc, &option).await?;
+        if rpc.entries.is_empty() {
+            self.network.hearing.lock().answered_heartbeat(self.to, asked);
+        }
         if let AppendEntriesResponse::HigherVote(vote) = &mut answer {
             *vote = disowned(*vote, rpc.vote);
         } else {
