@@ -1,14 +1,22 @@
 #!/bin/sh
 # Compiles our crates for the gate. Clippy does it, which saves a second pass over them.
 #
-# Cargo gives a crate's tests the optimisation of its library, and unit tests compile the whole
-# library again. For these crates that takes far longer than their tests run.
-case $CARGO_PKG_NAME in
-dfs-client | dfs-common | dfs-consensus | dfs-fuse | dfs-keys | dfs-meta | dfs-metrics | dfs-net | dfs-storage | dfs-tasks)
-    case " $* " in *" --test "* | *" --crate-type bin "*) set -- "$@" -C opt-level=0 ;; esac
-    ;;
-dfs-sim | dfs-tests)
-    case " $* " in *" --crate-type lib "* | *" --crate-name e2e "*) ;; *) set -- "$@" -C opt-level=0 ;; esac
-    ;;
+# Unoptimised Rust is slow because of its many small calls. These passes of LLVM remove them, in
+# less than half the time that a whole level of optimisation takes.
+passes='cgscc(inline,function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)),globaldce'
+back_end='-fast-isel -enable-misched=false -disable-cgp -disable-lsr -disable-copyprop -disable-branch-fold'
+back_end="$back_end -disable-block-placement -disable-machine-cse -disable-machine-licm -disable-machine-sink"
+
+case " $* " in
+*" opt-level="*) ;;
+*) exec clippy-driver "$@" ;;
 esac
-exec clippy-driver "$@"
+
+# Cargo gives a crate's tests the level of its library, and unit tests compile the whole library
+# again. Some of them run far shorter than any optimisation takes.
+case "$CARGO_PKG_NAME $* " in
+*" --crate-type lib "*) set -- "$@" -C llvm-args="$back_end" ;;
+dfs-common* | dfs-fuse* | dfs-meta* | dfs-metrics* | dfs-net* | dfs-tasks*) exec clippy-driver "$@" -C opt-level=0 ;;
+*) set -- "$@" -C opt-level=0 ;;
+esac
+exec clippy-driver "$@" -C no-prepopulate-passes -C passes="$passes"

@@ -46,8 +46,9 @@ const UNPACKED: [(&str, &str); 3] = [
 /// Suites of tests for file systems.
 const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
 
-const PYTHON_LINTERS: &str = "ruff==0.17.8 mypy==2.5.0";
+const PYTHON_LINTERS: &str = "--no-compile ruff==0.17.8 mypy==2.5.0";
 
+/// pip compiles these. Where Python may write no bytecode, each call would take seconds for that.
 const S3_CLIENTS: &str = "awscli==1.46.3 boto3==1.45.10 s3cmd==2.4.0";
 
 pub(crate) fn is_installed(program: &str) -> bool {
@@ -137,10 +138,7 @@ pub(crate) fn install_programs(lane: Lane) -> Result<()> {
         let python = tools().join(name);
         if !python.join("bin").join(program).exists() {
             lane.run(command("python3", "-m venv").arg(&python))?;
-            lane.run(&mut command(
-                python.join("bin/pip"),
-                &format!("install -q --no-compile {packages}"),
-            ))?;
+            lane.run(&mut command(python.join("bin/pip"), &format!("install -q {packages}")))?;
         }
     }
     Ok(())

@@ -31,23 +31,18 @@ const END_TO_END: &[Step] = &[step("e2e", |_| testing::end_to_end_of_gate(&[]))]
 const BESIDE_END_TO_END: &[Step] = &[
     step("build-tests", |lane| lane.run(&mut Gate.everything())),
     step("clippy", |_| Gate.check_lints()),
+    step("doc", |lane| lane.run(&mut docs::of_libraries()?)),
 ];
 
-const UNIT: &[Step] = &[step("unit", |lane| lane.run(&mut testing::unit_tests()))];
-
-const BESIDE_UNIT: &[Step] = &[step("doc", |lane| lane.run(&mut docs::of_libraries()?))];
+const UNIT: &[Step] = &[step("unit", |lane| {
+    Gate.list("--tests")?;
+    lane.run(&mut testing::unit_tests())
+})];
 
 pub(crate) fn run(chosen: &[String]) -> Result<()> {
-    let all = [
-        BUILD,
-        BESIDE_THE_BUILD,
-        END_TO_END,
-        BESIDE_END_TO_END,
-        UNIT,
-        BESIDE_UNIT,
-    ]
-    .into_iter()
-    .flatten();
+    let all = [BUILD, BESIDE_THE_BUILD, END_TO_END, BESIDE_END_TO_END, UNIT]
+        .into_iter()
+        .flatten();
     let names: Vec<&str> = all.map(|step| step.name).collect();
     if let Some(unknown) = chosen.iter().find(|name| !names.contains(&name.as_str())) {
         bail!("there is no step {unknown:?}; there are: {}", names.join(", "));
@@ -61,13 +56,7 @@ pub(crate) fn run(chosen: &[String]) -> Result<()> {
     let outcome = timetable
         .run(BUILD, Lane::Beside, BESIDE_THE_BUILD)
         .and_then(|()| timetable.run(END_TO_END, Lane::Idle, BESIDE_END_TO_END))
-        .and_then(|()| {
-            // Before the other lane takes Cargo's lock.
-            if chosen.is_empty() || chosen.iter().any(|name| name == "unit") {
-                Gate.list("--tests")?;
-            }
-            timetable.run(UNIT, Lane::Idle, BESIDE_UNIT)
-        });
+        .and_then(|()| timetable.run(UNIT, Lane::Idle, &[]));
     timetable.print();
     outcome
 }
