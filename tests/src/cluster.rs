@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::loop_disk::MemoryDisk;
-use crate::process::{Finished, dfs, dfs_binary, dfs_with_clock, run, shell};
+use crate::memory_disk::MemoryDisk;
+use crate::process::{Finished, dfs, dfs_binary, dfs_with_clock, pause_since, run, shell};
 use crate::scratch::Scratch;
 
 // Fields are dropped in this order: the disk is in the directory.
@@ -224,7 +224,7 @@ impl DevCluster {
                 health.stdout,
                 health.stderr
             );
-            thread::sleep(Duration::from_millis(200));
+            pause_since(start);
         }
     }
 
@@ -257,7 +257,7 @@ impl DevCluster {
                 start.elapsed() < bound,
                 "not {wanted} complete members after {bound:?}: {chains:#}"
             );
-            thread::sleep(Duration::from_millis(100));
+            pause_since(start);
         }
     }
 
@@ -271,7 +271,7 @@ impl DevCluster {
                 start.elapsed() < bound,
                 "removed files are not cleaned up after {bound:?}"
             );
-            thread::sleep(Duration::from_millis(100));
+            pause_since(start);
         }
         self.wait_complete(3, bound);
     }

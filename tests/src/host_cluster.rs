@@ -15,8 +15,9 @@ use dfs_common::Role;
 
 use crate::hosts::{Hosts, address};
 use crate::interrupt::is_interrupted;
-use crate::loop_disk::{LoopDisk, MemoryDisk, cut_power};
-use crate::process::{Finished, dfs, run, shell};
+use crate::loop_disk::{LoopDisk, cut_power};
+use crate::memory_disk::MemoryDisk;
+use crate::process::{Finished, dfs, pause_since, run, shell};
 use crate::scratch::Scratch;
 
 /// From the first process to a healthy cluster, on a machine that is also busy with other things.
@@ -397,7 +398,7 @@ impl HostCluster {
                     health.stdout, health.stderr
                 ));
             }
-            thread::sleep(Duration::from_millis(150));
+            pause_since(start);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Disks that can be filled or lose their power, and disks that take no time.
+//! Disks that can be filled or lose their power.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,27 +20,8 @@ impl LoopDisk {
     /// Moves the data of a stopped server to a disk of its own.
     #[must_use]
     pub fn under(cluster: &DevCluster, name: &str, kind: &str, size_mib: u32) -> Self {
-        Self::with_image(cluster, name, kind, size_mib, &cluster.local())
-    }
-
-    /// The same with a disk in memory, which is as fast as those of other servers. A storage node
-    /// whose disk is far slower than theirs leaves its chains. The disk cannot be mounted again.
-    #[must_use]
-    pub fn fast_under(cluster: &DevCluster, name: &str, kind: &str, size_mib: u32) -> Self {
-        let memory = tempfile::tempdir_in("/dev/shm").expect("a file system in memory");
-        Self::with_image(cluster, name, kind, size_mib, memory.path())
-    }
-
-    fn with_image(cluster: &DevCluster, name: &str, kind: &str, size_mib: u32, directory: &Path) -> Self {
-        let at = data_directory(cluster, name);
-        let image = directory.join(format!("{name}.img"));
-        shell(&format!("mv {0} {0}.moved && mkdir {0}", at.display()));
-        let disk = Self::create(&image, &at, kind, size_mib);
-        shell(&format!(
-            "cp -a {0}.moved/. {0}/ && rm -rf {0}.moved && sync -f {0}",
-            disk.at.display()
-        ));
-        disk
+        let image = cluster.local().join(format!("{name}.img"));
+        move_to(cluster, name, |at| Self::create(&image, at, kind, size_mib))
     }
 
     /// Creates a disk and mounts it on an existing directory.
@@ -88,24 +69,6 @@ impl LoopDisk {
     }
 }
 
-/// A file system in memory. Measurements there do not depend on who else uses the machine's disk.
-#[derive(Debug)]
-pub struct MemoryDisk(PathBuf);
-
-impl MemoryDisk {
-    #[must_use]
-    pub fn on(at: &Path) -> Self {
-        shell(&format!("mount -t tmpfs -o size=4g,mode=755 tmpfs {}", at.display()));
-        Self(at.to_owned())
-    }
-}
-
-impl Drop for MemoryDisk {
-    fn drop(&mut self) {
-        let _ = run(std::process::Command::new("umount").arg("-l").arg(&self.0));
-    }
-}
-
 /// Cuts the power of several machines at the same moment: stops the processes, shuts the file
 /// systems down without flushing their logs, and kills the processes.
 pub fn cut_power(victims: &[(u32, &LoopDisk)]) {
@@ -126,6 +89,18 @@ impl Drop for LoopDisk {
     fn drop(&mut self) {
         let _ = run(std::process::Command::new("umount").args(["-l"]).arg(&self.at));
     }
+}
+
+/// Moves the data of a stopped server to the disk that `mount` puts in its place.
+pub(crate) fn move_to<D>(cluster: &DevCluster, name: &str, mount: impl FnOnce(&Path) -> D) -> D {
+    let at = data_directory(cluster, name);
+    shell(&format!("mv {0} {0}.moved && mkdir {0}", at.display()));
+    let disk = mount(&at);
+    shell(&format!(
+        "cp -a {0}.moved/. {0}/ && rm -rf {0}.moved && sync -f {0}",
+        at.display()
+    ));
+    disk
 }
 
 /// The `data` path in the node's own configuration file.

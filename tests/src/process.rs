@@ -5,8 +5,11 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
+use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 /// No command of a test may run longer than this, so a hang is a failure with a name and does not
 /// block the gate.
@@ -163,8 +166,17 @@ pub fn run_in(directory: &Path, line: &str) -> Finished {
         .current_dir(directory))
 }
 
+/// Pauses between two looks at a cluster. Each starts a command, so they get rarer in a long wait.
+pub fn pause_since(start: Instant) {
+    thread::sleep((start.elapsed() / 10).clamp(Duration::from_millis(100), Duration::from_secs(1)));
+}
+
 /// Runs a command to its end, or kills it after [`COMMAND_DEADLINE`].
 pub fn run(command: &mut Command) -> Finished {
+    run_within(command, COMMAND_DEADLINE)
+}
+
+fn run_within(command: &mut Command, deadline: Duration) -> Finished {
     let start = Instant::now();
     let mut child = command
         .stdin(Stdio::null())
@@ -172,11 +184,13 @@ pub fn run(command: &mut Command) -> Finished {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap_or_else(|e| panic!("{command:?} does not start: {e}"));
-    let stdout = drain(child.stdout.take());
-    let stderr = drain(child.stderr.take());
-    let code = wait(&mut child, start);
-    let text =
-        |reader: thread::JoinHandle<Vec<u8>>| String::from_utf8_lossy(&reader.join().unwrap_or_default()).into_owned();
+    let (stdout, stderr) = (drain(child.stdout.take()), drain(child.stderr.take()));
+    let code = wait(child, deadline);
+    // The command's own children may keep its output open.
+    let text = |parts: Receiver<Vec<u8>>| {
+        let next = || parts.recv_timeout(deadline.saturating_sub(start.elapsed())).ok();
+        String::from_utf8_lossy(&std::iter::from_fn(next).collect::<Vec<_>>().concat()).into_owned()
+    };
     Finished {
         code,
         stdout: text(stdout),
@@ -185,26 +199,39 @@ pub fn run(command: &mut Command) -> Finished {
     }
 }
 
-fn wait(child: &mut Child, start: Instant) -> Option<i32> {
-    loop {
-        if let Some(status) = child.try_wait().expect("a child can be waited for") {
-            return status.code();
-        }
-        if start.elapsed() > COMMAND_DEADLINE {
-            let _ = child.kill();
-            let _ = child.wait();
-            return None;
-        }
-        thread::sleep(Duration::from_millis(5));
-    }
+/// Does not wait for a killed child, which may be stuck in a mount.
+fn wait(mut child: Child, deadline: Duration) -> Option<i32> {
+    let process = pidfd_open(Pid::from_child(&child), PidfdFlags::empty()).expect("a child that nobody has waited for");
+    let (tell, ended) = channel();
+    thread::spawn(move || tell.send(child.wait()));
+    let Ok(status) = ended.recv_timeout(deadline) else {
+        let _ = pidfd_send_signal(process, Signal::KILL);
+        return None;
+    };
+    status.expect("a child can be waited for").code()
 }
 
-fn drain<R: Read + Send + 'static>(pipe: Option<R>) -> thread::JoinHandle<Vec<u8>> {
+fn drain<R: Read + Send + 'static>(pipe: Option<R>) -> Receiver<Vec<u8>> {
+    let (mut pipe, (tell, parts)) = (pipe.expect("piped output"), channel());
     thread::spawn(move || {
-        let mut bytes = Vec::new();
-        if let Some(mut pipe) = pipe {
-            let _ = pipe.read_to_end(&mut bytes);
-        }
-        bytes
-    })
+        let mut buffer = [0; 8192];
+        while let Ok(length @ 1..) = pipe.read(&mut buffer)
+            && tell.send(buffer[..length].to_vec()).is_ok()
+        {}
+    });
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_that_hangs_ends_with_its_output_although_its_child_lives_on() {
+        let script = "sleep 60 & echo $!; wait";
+        let ended = run_within(Command::new("sh").args(["-c", script]), Duration::from_secs(3));
+        assert_eq!(ended.code, None);
+        shell(&format!("kill {}", ended.stdout));
+        assert!(ended.took < Duration::from_secs(50));
+    }
 }

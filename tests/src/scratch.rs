@@ -67,7 +67,9 @@ fn entries(directory: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
 
 fn mounts_that_may_hang() -> Vec<PathBuf> {
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let others = mounts.lines().filter(|line| line.split(' ').nth(2) != Some("tmpfs"));
+    let others = mounts
+        .lines()
+        .filter(|line| !matches!(line.split(' ').nth(2), Some("tmpfs" | "overlay")));
     others.filter_map(|line| Some(line.split(' ').nth(1)?.into())).collect()
 }
 

@@ -35,7 +35,7 @@ for disk in disks:
 atexit.register(dfs, f"machine stop {HOME}")
 dfs(f"bootstrap {HOME} --address 127.0.0.1 " + " ".join(f"--disk {disk}" for disk in disks))
 top = mount("top")
-writer = Writer(f"{top}/writer")
+writer = Writer(f"{top}/writer", pause=0.2)
 
 os.kill(pid("storage-3"), signal.SIGKILL)
 refused = restart("25s")

@@ -6,9 +6,10 @@ import time
 
 
 class Writer(threading.Thread):
-    def __init__(self, directory):
+    def __init__(self, directory, pause=0.01):
         super().__init__(daemon=True)
         self.directory, self.count, self.longest, self.failures, self.stops = directory, 0, 0, [], False
+        self.pause = pause
         os.mkdir(directory)
         self.log = os.open(f"{directory}/log", os.O_CREAT | os.O_RDWR)
         self.start()
@@ -33,7 +34,7 @@ class Writer(threading.Thread):
                 self.count += 1
             except OSError as error:
                 self.failures.append(error)
-            time.sleep(0.01)
+            time.sleep(self.pause)
 
     def stall(self):
         """The longest call since the last question."""

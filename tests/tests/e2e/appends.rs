@@ -201,8 +201,9 @@ fn a_mount_that_stood_still_is_told_which_appends_it_lost() {
 #[test]
 fn appends_of_two_mounts_go_on_when_the_metadata_leader_dies() {
     const WRITERS: usize = 2;
-    const RECORDS: usize = 1_000;
+    const RECORDS: usize = 300;
     let mut cluster = DevCluster::up();
+    let leader = cluster.pid(&cluster.leader());
     let roots = [cluster.mount.clone(), cluster.mount_again()];
     let writers: Vec<_> = roots
         .iter()
@@ -213,13 +214,14 @@ fn appends_of_two_mounts_go_on_when_the_metadata_leader_dies() {
                 let mut file = appender(&path);
                 for number in 0..RECORDS {
                     file.write_all(record(writer, number).as_bytes()).unwrap();
+                    if (writer, number) == (0, RECORDS / 5) {
+                        shell(&format!("kill -9 {leader}"));
+                    }
                     file.sync_data().unwrap();
                 }
             })
         })
         .collect();
-    thread::sleep(Duration::from_millis(700));
-    cluster.kill(&cluster.leader());
     for writer in writers {
         writer.join().unwrap();
     }

@@ -135,7 +135,7 @@ fn a_head_that_was_cut_off_and_died_loses_nothing() {
 
 /// `before_it_returns` is what else happens to the head before its links are restored.
 fn divergence(before_it_returns: impl FnOnce(&mut HostCluster, usize)) {
-    let mut cluster = HostCluster::up(2, false);
+    let mut cluster = HostCluster::in_memory(2);
     let mounts = cluster.mount_points();
     let mut head = None;
     let files: Vec<(PathBuf, File)> = CASES

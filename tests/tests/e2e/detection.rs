@@ -97,7 +97,7 @@ fn cut_cables_cost_about_a_second_in_every_direction() {
 
 #[test]
 fn an_admin_verb_does_not_take_a_late_handshake_for_a_dead_node() {
-    let cluster = HostCluster::up(1, false);
+    let cluster = HostCluster::in_memory(1);
     fs::write(cluster.mount_points().remove(0).join("file"), vec![7; 300_000]).unwrap();
     // The command's host and the node cannot reach each other for longer than one handshake may
     // take. All other links work.

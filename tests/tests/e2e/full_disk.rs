@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_disk::{Disk, RealDisk};
-use dfs_tests::{DevCluster, LoopDisk, drop_caches, run_in, shell};
+use dfs_tests::{DevCluster, LoopDisk, MemoryDisk, drop_caches, run_in, shell};
 use rustix::fs::statvfs;
 
 /// Errors must come at once, not after some deadline.
@@ -67,7 +67,7 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
 fn one_small_storage_node() {
     let cluster = DevCluster::up();
     let _ = cluster.down().expect_ok("dev down");
-    let _disk = LoopDisk::fast_under(&cluster, "storage-2", "ext4", 700);
+    let _disk = MemoryDisk::under(&cluster, "storage-2", 640);
     let _ = cluster.start_all().expect_ok("dev up");
     fill_and_recover(&cluster, 1500);
     let _ = cluster.down().expect_ok("dev down");

@@ -75,7 +75,7 @@ fn experiment(cluster: &mut HostCluster, write: usize, read: usize) -> String {
 
 #[test]
 fn every_pair_keeps_its_promise() {
-    let mut cluster = HostCluster::up(2, false);
+    let mut cluster = HostCluster::in_memory(2);
     for write in 0..3 {
         for read in 0..3 {
             println!("{}", experiment(&mut cluster, write, read));
@@ -122,7 +122,7 @@ fn median(mut took: Vec<Duration>) -> Duration {
 #[test]
 fn an_acknowledgement_waits_for_no_more_than_its_level() {
     const ROUNDS: usize = 60;
-    let cluster = HostCluster::up(1, false);
+    let cluster = HostCluster::in_memory(1);
     let mount = &cluster.mount_points()[0];
     let files = LEVELS.map(|level| {
         let directory = directory(mount, level, "QUORUM");
@@ -164,7 +164,7 @@ fn an_acknowledgement_waits_for_no_more_than_its_level() {
 #[test]
 fn one_and_one_is_stale_at_times_and_never_goes_back() {
     const ROUNDS: u64 = 200;
-    let cluster = HostCluster::up(2, false);
+    let cluster = HostCluster::in_memory(2);
     let mounts = cluster.mount_points();
     // Reads of this file begin at the third member. New data gets there through the second one,
     // which is slow.
