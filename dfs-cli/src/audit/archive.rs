@@ -22,8 +22,7 @@ pub(super) async fn run(directory: &Path, keep_s: Option<u32>, cluster: &Cluster
     let named = || directory.display().to_string();
     files::make_directory(directory)?;
     let lock = File::open(directory).with_context(named)?;
-    lock.try_lock()
-        .with_context(|| format!("{} is being written to by another run", named()))?;
+    crate::system::lock::take(&lock).with_context(|| format!("{} is being written to by another run", named()))?;
     let earlier = archived(directory).with_context(named)?;
     let (mut header, segments) = fetch(cluster).await?;
     let signers = signers(&header)?;

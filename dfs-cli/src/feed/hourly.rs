@@ -97,7 +97,11 @@ impl HourlyFiles {
         ensure!(!directory.is_file(), "{} is not a directory", named());
         fs::create_dir_all(directory).with_context(named)?;
         let mut lock = open(directory, OWNER).with_context(named)?;
-        ensure!(lock.try_lock().is_ok(), "another dfs feed run writes to {}", named());
+        ensure!(
+            crate::system::lock::take(&lock).is_ok(),
+            "another dfs feed run writes to {}",
+            named()
+        );
         let mut owner = String::new();
         lock.read_to_string(&mut owner)?;
         if owner.is_empty() {

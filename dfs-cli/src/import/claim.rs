@@ -48,7 +48,7 @@ impl Claim {
     pub(super) fn take(source: &Path, target: &Path, mount: &MountEntry) -> Outcome<Self> {
         let named = || target.display().to_string();
         let directory = Directory::open(target).with_context(named)?;
-        if let Err(fs::TryLockError::WouldBlock) = directory.file().try_lock() {
+        if let Err(fs::TryLockError::WouldBlock) = crate::system::lock::take(directory.file()) {
             return Err(Failure::new(format!("another import into {} is running", named())));
         }
         let found = directory.file().metadata().with_context(named)?;

@@ -56,7 +56,7 @@ impl Home {
         }
         let lock = File::open(&directory)?;
         let busy = |_| Failure::new(format!("another command is at work in {}", directory.display()));
-        lock.try_lock().map_err(busy)?;
+        crate::system::lock::take(&lock).map_err(busy)?;
         let is_packaged = is_system && UNITS.iter().any(|unit| Path::new(unit).exists());
         let account = is_packaged.then(|| {
             User::from_name(ACCOUNT)

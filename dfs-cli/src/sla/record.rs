@@ -78,8 +78,7 @@ pub(super) fn run(arguments: &RecordArgs) -> Outcome {
         .append(true)
         .open(&path)
         .with_context(named)?;
-    file.try_lock()
-        .with_context(|| format!("another dfs sla record writes to {}", named()))?;
+    crate::system::lock::take(&file).with_context(|| format!("another dfs sla record writes to {}", named()))?;
     // The last run may have ended within a line.
     file.write_all(b"\n").with_context(named)?;
     let file = Mutex::new(file);
