@@ -88,6 +88,11 @@ async fn beat(node: &Arc<Node>) {
 
 /// What this process knows about its machine and its neighbours.
 fn observe(node: &Node) -> Observed {
+    // If a full node counted as slow, it would leave its chains, and they would accept data that it
+    // can never copy. A disk that hangs still shows in its syncs.
+    if node.store.is_making_room() {
+        node.writes.forget_all();
+    }
     let damage = node.damage.counts();
     let signs = Signs {
         unheard: node.neighbours.lock().unheard(node.clock.now_ms()),

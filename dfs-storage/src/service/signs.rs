@@ -113,6 +113,13 @@ impl Meter {
         result
     }
 
+    /// What runs now, and what has run, says nothing about the disk.
+    pub(crate) fn forget_all(&self) {
+        let mut meter = self.inner.lock();
+        meter.running.clear();
+        meter.done.clear();
+    }
+
     /// Number of pieces of work started so far.
     pub(crate) fn begun(&self) -> u64 {
         self.inner.lock().next
@@ -180,6 +187,15 @@ impl Neighbours {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn forgotten_work_is_no_sample_when_it_ends() {
+        let meter = Meter::default();
+        (0..SAMPLES).for_each(|_| meter.measure(|| ()));
+        meter.measure(|| meter.forget_all());
+        let pace = meter.pace();
+        assert_eq!((pace.median_us, pace.running_us, pace.done), (None, 0, SAMPLES as u32));
+    }
 
     #[test]
     fn a_pace_is_a_median_of_the_recent() {

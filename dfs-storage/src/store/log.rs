@@ -138,6 +138,8 @@ pub(super) struct Log {
     pub(super) staging: RwLock<()>,
     /// Locked during a step of maintenance, so that only one runs at a time.
     pub(super) maintenance: Mutex<Quiet>,
+    /// Each write that has found no room has a clone.
+    pub(super) making_room: Arc<()>,
     pub(super) at_rest_after: Duration,
     pub(super) checkpoint_interval_bytes: u64,
 }
@@ -175,6 +177,7 @@ impl Log {
             index: RwLock::new(index),
             staging: RwLock::new(()),
             maintenance: Mutex::default(),
+            making_room: Arc::default(),
             at_rest_after: options.at_rest_after,
             checkpoint_interval_bytes: options.checkpoint_interval_bytes,
         })

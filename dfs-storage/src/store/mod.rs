@@ -290,6 +290,11 @@ impl ChunkStore {
         }
     }
 
+    /// Whether a write waits for compaction.
+    pub(crate) fn is_making_room(&self) -> bool {
+        Arc::strong_count(&self.log.making_room) > 1
+    }
+
     /// Runs `append`. If there is no room, compacts some segments and tries again.
     fn with_room(&self, append: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
         let (mut steps, mut admitted) = (0, None);
@@ -298,6 +303,7 @@ impl ChunkStore {
                 Err(StoreError::NoSpace { .. }) => {}
                 done => return done,
             }
+            let _making_room = Arc::clone(&self.log.making_room);
             // If other writers have taken the room that a step has made, the store is not full.
             let now = self.log.lock().admitted;
             steps = if admitted.replace(now).is_some_and(|before| before < now) {
