@@ -96,8 +96,11 @@ pub(crate) fn move_to<D>(cluster: &DevCluster, name: &str, mount: impl FnOnce(&P
     let at = data_directory(cluster, name);
     shell(&format!("mv {0} {0}.moved && mkdir {0}", at.display()));
     let disk = mount(&at);
+    // `cp` turns reserved space into holes, and a storage node would count that space twice.
     shell(&format!(
-        "cp -a {0}.moved/. {0}/ && rm -rf {0}.moved && sync -f {0}",
+        "cp -a {0}.moved/. {0}/; rm -rf {0}.moved
+        for segment in $(find {0} -name 'segment-*'); do fallocate -l $(stat -c %s $segment) $segment; done
+        sync -f {0}",
         at.display()
     ));
     disk

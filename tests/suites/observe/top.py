@@ -29,7 +29,13 @@ def top(arguments):
     return {row["name"]: row for row in ask(f"top {arguments}")["rows"]}
 
 
-users = {name.split("/")[-1]: row for name, row in top("--by user").items()}
+def all_at_work():
+    rows = {name.split("/")[-1]: row for name, row in top("--by user").items()}
+    signs = {"alice": "read_bytes", "bob": "written_bytes", "1001": "read_bytes", "1002": "written_bytes"}
+    return "1003" in rows and all(name in rows and rows[name][sign] > 0 for name, sign in signs.items()) and rows
+
+
+users = until("the work of all five", all_at_work)
 print(dfs("top --once"))
 for name, reads, writes in [("alice", 1, 0), ("bob", 0, 1), ("1001", 1, 0), ("1002", 0, 1), ("1003", 0, 0)]:
     row = users[name]

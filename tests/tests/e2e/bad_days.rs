@@ -202,6 +202,10 @@ fn everything_killed_at_once_comes_back_with_every_fsynced_byte() {
     for round in 0..rounds().unwrap_or(2) {
         let mut log = Appender::start(&cluster.mount.join(format!("log-{round}")));
         thread::sleep(Duration::from_millis(1500));
+        let start = Instant::now();
+        while log.acknowledged() <= 50 && start.elapsed() < HEALED_WITHIN {
+            thread::sleep(Duration::from_millis(20));
+        }
         let names = [
             "meta-1",
             "meta-2",

@@ -196,8 +196,8 @@ fn fail_syncs(pid: &str) -> Child {
 fn a_condemned_store_is_kept_until_two_others_are_in_sync() {
     let cluster = DevCluster::up();
     let (file, sum) = write_and_sum(&cluster);
-    cluster.kill("storage-3");
-    thread::sleep(Duration::from_millis(1_500));
+    crate::rot::kill_and_wait(&cluster, "storage-3");
+    cluster.wait_settled(WELL_WITHIN);
     cluster.kill("storage-2");
     condemn(&cluster, "storage-2");
     let before = shell(&format!(

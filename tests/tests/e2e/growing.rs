@@ -85,6 +85,8 @@ append(cut, range(7, 12), 10)
 # A file that was closed normally, so nothing has to be found out about it.
 with open(mount + "/closed", "wb", buffering=0) as closed:
     append(closed, range(12), 1_000)
+# Waits for the report of that close.
+os.fsync(os.open(mount, os.O_RDONLY))
 open(ready, "w").close()
 time.sleep(600)
 "#;
@@ -104,8 +106,6 @@ fn what_was_synced_without_a_word_survives_its_mount() {
         assert!(writer.try_wait().unwrap().is_none(), "the writer has ended");
         thread::sleep(Duration::from_millis(10));
     }
-    // The report after the close is in flight for some milliseconds.
-    thread::sleep(Duration::from_millis(100));
 
     kill_process(pid, Signal::KILL).unwrap();
     writer.kill().unwrap();

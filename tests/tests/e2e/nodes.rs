@@ -96,7 +96,7 @@ fn the_last_copy_can_be_given_up_for_the_one_that_left_before_it() {
     let file = cluster.mount.join("file");
     write(&file, 7);
     for node in ["storage-1", "storage-2", "storage-3"] {
-        cluster.kill(node);
+        crate::rot::kill_and_wait(&cluster, node);
         thread::sleep(Duration::from_millis(1_500));
     }
     fs::remove_dir_all(disk(&cluster, "storage-3")).unwrap();

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use dfs_tests::{DevCluster, dfs};
 use serde_json::Value;
@@ -44,8 +43,7 @@ fn a_running_cluster_is_ranked_by_load_and_damage() {
         idle["load_source"] == "measured" && idle["risk"].as_f64() > Some(0.0),
         "{idle}"
     );
-    cluster.kill("storage-2");
-    std::thread::sleep(Duration::from_secs(1));
+    crate::rot::kill_and_wait(&cluster, "storage-2");
     let dead = riskiest(&[]);
     assert_eq!(
         (&dead["name"], &dead["level"]),

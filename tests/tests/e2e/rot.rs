@@ -246,7 +246,7 @@ fn structures_of_a_stopped_storage_node() {
 
 /// Kills a node, and waits until its chains have noticed. The order in which nodes die decides
 /// which one is the last server.
-fn kill_and_wait(cluster: &DevCluster, node: &str) {
+pub(crate) fn kill_and_wait(cluster: &DevCluster, node: &str) {
     cluster.kill(node);
     let start = Instant::now();
     loop {
@@ -554,6 +554,9 @@ fn a_node_whose_syncs_fail_is_rebuilt() {
         .stderr(Stdio::null())
         .spawn()
         .expect("strace is installed");
+    shell(&format!(
+        "while grep -qs '^TracerPid:.0$' /proc/{pid}/task/*/status; do sleep 0.05; done"
+    ));
     thread::sleep(Duration::from_millis(300));
     let start = Instant::now();
     let kept = cluster.mount.join("kept");

@@ -31,6 +31,7 @@ fn session_of(cluster: &DevCluster, mount: &Path) -> String {
 fn a_running_mount_overwrites_nothing_after_its_eviction() {
     const WRITER: &str = "import os, sys
 file = os.open(sys.argv[1], os.O_WRONLY)
+os.write(1, b'x')
 while True:
     try:
         os.pwrite(file, b'a' * 65536, 0)
@@ -44,9 +45,12 @@ while True:
         let mut writer = Command::new("python3")
             .args(["-c", WRITER])
             .arg(first.join(&name))
+            .stdout(std::process::Stdio::piped())
             .spawn()
             .unwrap();
-        thread::sleep(Duration::from_millis(700));
+        // A file that is opened after the eviction may be written to.
+        std::io::Read::read_exact(writer.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+        thread::sleep(Duration::from_millis(400));
         let _ = cluster
             .admin(&["session", "evict", &session_of(&cluster, &first)])
             .expect_ok("session evict");

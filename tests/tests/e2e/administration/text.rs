@@ -35,7 +35,8 @@ says add-user dfs audit search --since "$(date -u -d '1 hour ago' '+%F %H:%M')" 
 is "$(dfs audit search --until 2020-01-01 -o json)" '[]'
 says '2.0 MiB.*7 days' dfs audit settings --keep 2m --days 1w
 count() { dfs audit search -o json | jq length; }
-before=$(count); timeout -s INT --preserve-status 3 dfs sla record $M/shared --file recording
+before=$(count); timeout -s INT --preserve-status 60 dfs sla record $M/shared --file recording & recorder=$!
+sleep 3; soon grep -q '"up":true' recording; kill -INT $recorder; wait $recorder
 test $(($(count) - before)) -le 2; grep -q '"up":true' recording; is "$(ls -A $M/shared)" ''
 
 says 'Users and access:' dfs --help; says 'dfs keys backup' dfs help keys backup; fails 'no verb' dfs help nothing
