@@ -76,7 +76,8 @@ impl Listening {
                 );
             }
             for &member in self.members.iter().filter(|&&member| member != self.me) {
-                if !(deaf || resigns || self.hearing.lock().polls(member.0, now)) {
+                let joins = self.self_reports.lock().get(&member).is_none_or(|(it, _)| it.joining);
+                if !(deaf || resigns || joins || self.hearing.lock().polls(member.0, now)) {
                     continue;
                 }
                 let (transport, hearing) = (Arc::clone(&self.transport), Arc::clone(&self.hearing));

@@ -156,7 +156,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     entry(
         HealthCode::MetaDown,
         Health::Degraded,
-        "A metadata server does not answer",
+        "A metadata server does not answer, or cannot vote yet",
         [
             "Its process has ended, its machine is down, or the network to it is cut.",
             "The others continue. If another one fails, the cluster stops until one of the two is back.",

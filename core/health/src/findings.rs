@@ -19,7 +19,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.0.push(Finding::no_leader());
     }
     for (&id, server) in &status.meta {
-        found.metadata_server(id, server, status);
+        found.metadata_server(id, server);
     }
     for (&id, node) in &status.storage {
         found.presence(id, node, status.routing.nodes.get(&id));
@@ -157,18 +157,13 @@ impl Findings {
         }
     }
 
-    fn metadata_server(&mut self, id: MetaId, server: &MetaStatus, status: &ClusterStatus) {
+    fn metadata_server(&mut self, id: MetaId, server: &MetaStatus) {
         let name = NodeName::from(id).to_string();
         if !server.alive {
-            let or = if status.byzantine {
-                ", or is still catching up"
-            } else {
-                ""
-            };
             self.add(
                 HealthCode::MetaDown,
                 &name,
-                format!("{name} ({}) does not answer{or}", server.address),
+                format!("{name} ({}) does not answer, or is still catching up", server.address),
                 format!("on its machine: dfs machine start; for its log: journalctl -u dfs@{name}"),
             );
         }

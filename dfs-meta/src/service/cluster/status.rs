@@ -200,11 +200,12 @@ fn keepers(shared: &Shared, sessions: &BTreeMap<SessionId, InodeId>) -> Result<V
     Ok(keepers.take(KEEPERS_MAX).collect())
 }
 
-/// In Byzantine mode, a server that catches up is the one fault that the group tolerates.
+/// A server that catches up is the one fault that the group tolerates: it cannot help to replace a
+/// leader.
 fn is_alive(shared: &Shared, engine: &dfs_consensus::ConsensusStatus, id: MetaId) -> bool {
-    let takes_part = engine.self_reports.get(&id).is_some_and(|report| !report.joining);
+    let takes_part = engine.self_reports.get(&id).map(|report| !report.joining);
     engine.answered_ms_ago.get(&id).is_some_and(|&ms| ms < ALIVE_WITHIN_MS)
-        && (takes_part || shared.byzantine.is_none())
+        && takes_part.unwrap_or(shared.byzantine.is_none())
 }
 
 pub(crate) fn answer(shared: &Arc<Shared>) -> BoxFuture<'_, Result<MetaResponse>> {
