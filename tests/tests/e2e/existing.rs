@@ -14,6 +14,9 @@ use crate::metrics::metadata_requests;
 
 const FILES: usize = 120;
 
+/// Nobody gets a hold on what another mount has just changed.
+const COOLED: Duration = Duration::from_millis(2_200);
+
 /// Creates a tree through a mount that is then unmounted.
 fn old_tree(cluster: &mut DevCluster, name: &str) {
     let maker = cluster.mount_again();
@@ -61,8 +64,7 @@ fn old_directories_are_changed_without_a_round_for_each_change() {
     let mut cluster = DevCluster::up();
     old_tree(&mut cluster, "old");
     let (first, other) = (cluster.mount.clone(), cluster.mount_again());
-    // Nobody is asked for what the first mount holds by now.
-    thread::sleep(Duration::from_secs(1));
+    thread::sleep(COOLED);
     let before = commands(&cluster);
     let changes = 3 * FILES;
     for directory in 0..3 {
@@ -105,7 +107,7 @@ fn files_of_a_small_directory_are_removed_against_the_order_of_its_listing_in_fe
     let directories = fs::read_dir(cluster.mount.join("old")).unwrap();
     let listed = directories.flat_map(|directory| fs::read_dir(directory.unwrap().path()).unwrap());
     let files: Vec<_> = listed.map(|entry| entry.unwrap().path()).collect();
-    thread::sleep(Duration::from_secs(1));
+    thread::sleep(COOLED);
     let before = commands(&cluster);
     files.iter().rev().for_each(|file| fs::remove_file(file).unwrap());
     let made = commands(&cluster) - before;
@@ -121,7 +123,7 @@ fn modes_and_owners_of_an_old_tree_are_changed_without_a_round_for_each_file() {
     let mut cluster = DevCluster::up();
     old_tree(&mut cluster, "old");
     let (first, other) = (cluster.mount.join("old"), cluster.mount_again().join("old"));
-    thread::sleep(Duration::from_secs(1));
+    thread::sleep(COOLED);
     let before = commands(&cluster);
     shell(&format!("chown -R 7:8 {0} && chmod -R 750 {0}", first.display()));
     let (made, changes) = (commands(&cluster) - before, 2 * 4 * FILES as u64);
@@ -210,8 +212,7 @@ fn files_of_a_listed_directory_are_renamed_in_its_order_without_a_request_for_ea
         File::create_new(maker.join(format!("large/{number}"))).unwrap();
     }
     let _ = dfs(["umount", maker.to_str().unwrap()]).expect_ok("umount");
-    // Nobody gets a hold on what another mount has just changed.
-    thread::sleep(Duration::from_millis(2_200));
+    thread::sleep(COOLED);
     let listing = fs::read_dir(cluster.mount.join("large")).unwrap();
     let paths: Vec<_> = listing.map(|entry| entry.unwrap().path()).collect();
     let made = metadata_requests(&cluster, || {
