@@ -20,6 +20,7 @@ use crate::format::{BLOB_MAX_BYTES, BlobRef, FORMAT_VERSION, PackId};
 const MAGIC: &[u8; 8] = b"DFSBACKP";
 const HEAD_BYTES: usize = 12;
 const TABLE_NUMBER: u32 = u32::MAX;
+/// `.cargo/config.toml` leaves the compressors of higher levels out of the build.
 const LEVEL: i32 = 3;
 
 pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
