@@ -4,15 +4,15 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::schedule::{Fault, Kind};
 use crate::host_cluster::HostCluster;
 use crate::hosts::address;
 use crate::process::run;
 
-/// Time for strace to attach to every thread.
-const ATTACH: Duration = Duration::from_millis(150);
+/// The longest wait for strace to attach to every thread.
+const ATTACH: Duration = Duration::from_secs(5);
 
 /// The call that fails on a full disk, because files that are written to already have their space.
 const TAKES_SPACE: &str = "fallocate";
@@ -44,7 +44,10 @@ impl Tracer {
             .stderr(Stdio::null())
             .spawn()
             .expect("strace is installed");
-        thread::sleep(ATTACH);
+        let start = Instant::now();
+        while has_untraced_thread(pid) && start.elapsed() < ATTACH {
+            thread::sleep(Duration::from_millis(20));
+        }
         Self { child, log }
     }
 
@@ -69,6 +72,13 @@ impl Tracer {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+fn has_untraced_thread(pid: u32) -> bool {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten();
+    threads
+        .filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("status")).ok())
+        .any(|status| status.contains("TracerPid:\t0\n") && !status.contains("State:\tZ"))
 }
 
 impl Drop for Tracer {

@@ -146,13 +146,14 @@ fn what_is_cached_costs_no_request() {
             let _ = fs::metadata(dir.join(number.to_string())).unwrap();
         }
         assert!(missing(&dir.join("none")) || !attempts.is_empty());
-        attempts.push(start.elapsed());
+        let took = start.elapsed();
         waker.join().unwrap();
+        if took < Duration::from_millis(300) {
+            return;
+        }
+        attempts.push(took);
     }
-    assert!(
-        attempts.iter().any(|took| *took < Duration::from_millis(300)),
-        "{attempts:?}"
-    );
+    panic!("every attempt waited: {attempts:?}");
 }
 
 #[test]
