@@ -7,6 +7,9 @@ passes='cgscc(inline,function(sroa,early-cse,instcombine<no-verify-fixpoint>,sim
 back_end='-fast-isel -enable-misched=false -disable-cgp -disable-lsr -disable-copyprop -disable-branch-fold'
 back_end="$back_end -disable-block-placement -disable-machine-cse -disable-machine-licm -disable-machine-sink"
 
+# Tests start the program thousands of times. At a fixed address it has nothing to relocate.
+if [ "${CARGO_BIN_NAME:-}" = dfs ]; then set -- "$@" -C relocation-model=static; fi
+
 case " $* " in
 *" opt-level="*) ;;
 *) exec clippy-driver "$@" ;;

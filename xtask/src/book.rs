@@ -53,7 +53,7 @@ pub(crate) fn check(lane: Lane) -> Result<()> {
     eprintln!("the manual has {total} words: {words:?}");
     ensure!(faults.is_empty(), "{}", faults.join("\n"));
     ensure!(total <= WORDS_MAX, "the manual may have {WORDS_MAX} words");
-    if !tools::install_prebuilt(lane, "mdbook", "0.5") {
+    if !tools::install_prebuilt(lane, tools::MDBOOK) {
         eprintln!("SKIPPED: the manual as HTML; it needs: cargo install --locked mdbook");
         return Ok(());
     }

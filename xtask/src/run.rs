@@ -6,6 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::tools::versions;
+
 pub(crate) fn root() -> &'static Path {
     let xtask = Path::new(env!("CARGO_MANIFEST_DIR"));
     xtask.parent().unwrap_or(xtask)
@@ -20,15 +22,21 @@ pub(crate) fn target() -> PathBuf {
         .map_or_else(|| root().join("target"), Path::to_owned)
 }
 
-/// Where programs are installed that no package of the system provides.
+/// Where programs are installed that no package of the system provides. Like packages, they are
+/// installed once on a machine. Checkouts that pin other versions get another directory.
 pub(crate) fn tools() -> PathBuf {
-    target().join("tools")
+    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let cache = cache.filter(|cache| cache.is_absolute());
+    let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache")));
+    cache.unwrap_or_else(target).join("dfs-tools").join(versions())
 }
 
-/// The path of the user, and then the installed tools. Debian gives ordinary users no sbin.
+/// The pinned S3 clients and their Python, the path of the user, and then the other tools. Debian
+/// gives ordinary users no sbin.
 pub(crate) fn search_path() -> OsString {
-    let mut path = std::env::var_os("PATH").unwrap_or_default();
+    let mut path = tools().join("s3/bin").into_os_string();
     for directory in [
+        std::env::var_os("PATH").unwrap_or_default().into(),
         "/usr/sbin".into(),
         "/sbin".into(),
         tools().join("bin"),
@@ -36,7 +44,6 @@ pub(crate) fn search_path() -> OsString {
         tools().join("debian/usr/sbin"),
         tools().join("cargo-deny/bin"),
         tools().join("mdbook/bin"),
-        tools().join("s3/bin"),
     ] {
         path.push(":");
         path.push::<PathBuf>(directory);

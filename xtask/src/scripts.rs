@@ -54,7 +54,7 @@ pub(crate) fn check(lane: Lane) -> Result<()> {
     let typed = written_in(Language::Python).filter(|path| !path.starts_with("tests"));
     lane.run(
         python("mypy", "--strict --scripts-are-modules --cache-dir")
-            .arg(tools().join("mypy"))
+            .arg(target().join("mypy"))
             .args(typed),
     )
 }

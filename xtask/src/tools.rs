@@ -1,12 +1,13 @@
 //! Installs what the checks need: packages of the system with apt-get, and the rest below
-//! `target/tools`.
+//! `~/.cache/dfs-tools`.
 
 use std::fs::File;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::MetadataExt;
 
 use anyhow::{Result, bail, ensure};
 
-use crate::run::{cargo, command, search_path, tools};
+use crate::run::{cargo, command, search_path, target, tools};
 use crate::steps::Lane;
 
 /// A program, and the Debian package that has it.
@@ -50,6 +51,27 @@ const PYTHON_LINTERS: &str = "--no-compile ruff==0.17.8 mypy==2.5.0";
 
 /// pip compiles these. Where Python may write no bytecode, each call would take seconds for that.
 const S3_CLIENTS: &str = "awscli==1.46.3 boto3==1.45.10 s3cmd==2.4.0";
+
+/// Programs of conda-forge that would take minutes to compile.
+pub(crate) const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.19");
+pub(crate) const MDBOOK: (&str, &str) = ("mdbook", "0.5");
+
+const CARGO_DEB: &str = "3.8.0";
+const NEXTEST: &str = "0.9.143";
+
+/// A name for all pinned versions together.
+pub(crate) fn versions() -> String {
+    let pins = (
+        SUITES,
+        PYTHON_LINTERS,
+        S3_CLIENTS,
+        CARGO_DENY,
+        MDBOOK,
+        CARGO_DEB,
+        NEXTEST,
+    );
+    format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(pins))
+}
 
 pub(crate) fn is_installed(program: &str) -> bool {
     std::env::split_paths(&search_path()).any(|directory| directory.join(program).is_file())
@@ -101,7 +123,7 @@ pub(crate) fn install_packagers(programs: &[(&str, &str)]) -> Result<()> {
     if is_installed("cargo-deb") {
         return Ok(());
     }
-    install_crate(Lane::Front, "cargo-deb", "3.8.0")
+    install_crate(Lane::Front, "cargo-deb", CARGO_DEB)
 }
 
 pub(crate) fn install_with_apt(lane: Lane, packages: &[&str]) -> Result<()> {
@@ -144,9 +166,8 @@ pub(crate) fn install_programs(lane: Lane) -> Result<()> {
     Ok(())
 }
 
-/// Fetches a program from conda-forge that would take minutes to compile. Returns whether it is
-/// installed.
-pub(crate) fn install_prebuilt(lane: Lane, name: &str, version: &str) -> bool {
+/// Fetches a program from conda-forge. Returns whether it is installed.
+pub(crate) fn install_prebuilt(lane: Lane, (name, version): (&str, &str)) -> bool {
     if !is_installed(name) && is_installed("micromamba") {
         let line = format!("120 micromamba create -qy -c conda-forge {name}={version} -p");
         if let Err(error) = lane.run(command("timeout", &line).arg(tools().join(name))) {
@@ -160,14 +181,14 @@ pub(crate) fn install_nextest(lane: Lane) -> Result<()> {
     if is_installed("cargo-nextest") {
         return Ok(());
     }
-    install_crate(lane, "cargo-nextest", "0.9.143")
+    install_crate(lane, "cargo-nextest", NEXTEST)
 }
 
 /// Compiles a program as quickly as possible. None of them has much to compute.
 fn install_crate(lane: Lane, name: &str, version: &str) -> Result<()> {
     eprintln!("compiling {name} {version}");
     let mut install = cargo(&format!("install --locked --debug --version {version} {name} --root"));
-    install.arg(tools()).env("CARGO_TARGET_DIR", tools().join("build"));
+    install.arg(tools()).env("CARGO_TARGET_DIR", target().join("tools"));
     lane.run(
         install
             .env("CARGO_PROFILE_DEV_DEBUG", "false")

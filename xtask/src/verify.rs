@@ -63,7 +63,7 @@ pub(crate) fn run(chosen: &[String]) -> Result<()> {
 
 /// Checks all dependencies against deny.toml. Advisories need GitHub: `cargo xtask long deny`.
 fn licences(lane: Lane) -> Result<()> {
-    if !tools::install_prebuilt(lane, "cargo-deny", "0.19") {
+    if !tools::install_prebuilt(lane, tools::CARGO_DENY) {
         eprintln!("SKIPPED: licences, bans and sources of dependencies; they need: cargo install --locked cargo-deny");
         return Ok(());
     }
