@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::run::{command, root};
 use crate::steps::Lane;
-use crate::tools;
+use crate::{pins, tools};
 
 /// Besides the generated pages. A longer manual does not get read.
 const WORDS_MAX: usize = 65_000;
@@ -53,7 +53,7 @@ pub(crate) fn check(lane: Lane) -> Result<()> {
     eprintln!("the manual has {total} words: {words:?}");
     ensure!(faults.is_empty(), "{}", faults.join("\n"));
     ensure!(total <= WORDS_MAX, "the manual may have {WORDS_MAX} words");
-    if !tools::install_prebuilt(lane, tools::MDBOOK) {
+    if !tools::install_prebuilt(lane, pins::MDBOOK) {
         eprintln!("SKIPPED: the manual as HTML; it needs: cargo install --locked mdbook");
         return Ok(());
     }

@@ -7,6 +7,7 @@ mod docs;
 mod house;
 mod long;
 mod package;
+mod pins;
 mod releases;
 mod run;
 mod scripts;

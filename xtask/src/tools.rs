@@ -2,11 +2,11 @@
 //! `~/.cache/dfs-tools`.
 
 use std::fs::File;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::MetadataExt;
 
 use anyhow::{Result, bail, ensure};
 
+use crate::pins::{CARGO_DEB, NEXTEST, PYTHON_LINTERS, S3_CLIENTS, SUITES};
 use crate::run::{cargo, command, search_path, target, tools};
 use crate::steps::Lane;
 
@@ -43,35 +43,6 @@ const UNPACKED: [(&str, &str); 3] = [
     ("nats-server", "nats-server"),
     ("promtool", "prometheus"),
 ];
-
-/// Suites of tests for file systems.
-const SUITES: [(&str, &str); 2] = [("pjdfstest", "0.2.2"), ("fsx", "0.3.2")];
-
-const PYTHON_LINTERS: &str = "--no-compile ruff==0.17.8 mypy==2.5.0";
-
-/// pip compiles these. Where Python may write no bytecode, each call would take seconds for that.
-const S3_CLIENTS: &str = "awscli==1.46.3 boto3==1.45.10 s3cmd==2.4.0";
-
-/// Programs of conda-forge that would take minutes to compile.
-pub(crate) const CARGO_DENY: (&str, &str) = ("cargo-deny", "0.19");
-pub(crate) const MDBOOK: (&str, &str) = ("mdbook", "0.5");
-
-const CARGO_DEB: &str = "3.8.0";
-const NEXTEST: &str = "0.9.143";
-
-/// A name for all pinned versions together.
-pub(crate) fn versions() -> String {
-    let pins = (
-        SUITES,
-        PYTHON_LINTERS,
-        S3_CLIENTS,
-        CARGO_DENY,
-        MDBOOK,
-        CARGO_DEB,
-        NEXTEST,
-    );
-    format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(pins))
-}
 
 pub(crate) fn is_installed(program: &str) -> bool {
     std::env::split_paths(&search_path()).any(|directory| directory.join(program).is_file())

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use crate::build::TestBuild::Gate;
 use crate::run::cargo;
 use crate::steps::{Lane, Step, Timetable};
-use crate::{book, docs, scripts, testing, tools};
+use crate::{book, docs, pins, scripts, testing, tools};
 
 const fn step(name: &'static str, run: fn(Lane) -> Result<()>) -> Step {
     Step { name, run }
@@ -63,7 +63,7 @@ pub(crate) fn run(chosen: &[String]) -> Result<()> {
 
 /// Checks all dependencies against deny.toml. Advisories need GitHub: `cargo xtask long deny`.
 fn licences(lane: Lane) -> Result<()> {
-    if !tools::install_prebuilt(lane, tools::CARGO_DENY) {
+    if !tools::install_prebuilt(lane, pins::CARGO_DENY) {
         eprintln!("SKIPPED: licences, bans and sources of dependencies; they need: cargo install --locked cargo-deny");
         return Ok(());
     }
