@@ -4,6 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
+use std::time::Duration;
 
 use dfs_common::units::readable_size;
 use rustix::fs::{XattrFlags, fsetxattr, getxattr};
@@ -13,6 +14,10 @@ use crate::error::{CryptoError, Result};
 
 /// No key, certificate, token or PIN is longer.
 pub const SECRET_MAX_BYTES: u64 = 64 << 10;
+
+/// Each replacement has a file of its own, so that none can publish half of another.
+const TEMPORARY: &str = ".dfs-new-";
+const ABANDONED: Duration = Duration::from_hours(1);
 
 const ACCESS_ACL: &str = "system.posix_acl_access";
 
@@ -77,10 +82,11 @@ fn check_size(bytes: u64, max_bytes: u64) -> io::Result<()> {
 /// # Errors
 /// Also if this user cannot give it that owner. The old file stays then.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".new");
-    // A symlink that somebody has put there must not be followed.
-    let _ = fs::remove_file(&temporary);
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let directory = directory.unwrap_or(Path::new("."));
+    remove_leftovers(directory);
+    let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+    let temporary = directory.join(format!("{TEMPORARY}{random:016x}"));
     let mut file = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -91,8 +97,17 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
         .and_then(|()| file.sync_all())
         .and_then(|()| fs::rename(&temporary, path));
     written.inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+    File::open(directory)?.sync_all()
+}
+
+/// What a killed process has left may contain a key.
+fn remove_leftovers(directory: &Path) {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+        if entry.file_name().to_string_lossy().starts_with(TEMPORARY) && age() > Some(ABANDONED) {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
 }
 
 /// Gives `to` the owner, mode and ACL of the file at `from`, if there is one.
@@ -177,5 +192,22 @@ mod tests {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
         replace(&path, b"2").unwrap();
         assert_eq!((mode(), fs::read(&path).unwrap()), (0o640, b"2".to_vec()));
+    }
+
+    #[test]
+    fn replacements_at_the_same_time_all_succeed_whole() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = &directory.path().join("file");
+        std::thread::scope(|scope| {
+            for byte in 0..4 {
+                scope.spawn(move || {
+                    for _ in 0..20 {
+                        replace(path, &[byte; 100]).unwrap();
+                        assert_eq!(fs::read(path).unwrap().len(), 100);
+                    }
+                });
+            }
+        });
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     }
 }
