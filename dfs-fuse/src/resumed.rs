@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixDatagram;
 
-use fuser::{Config, Errno, Filesystem, Session};
+use fuser::{Config, Errno, Filesystem, InitFlags, Session};
 use serde::{Deserialize, Serialize};
 
 const FUSE_INIT: u32 = 26;
@@ -32,6 +32,8 @@ pub(crate) fn session<F: Filesystem>(
 ) -> io::Result<Session<F>> {
     // Features that only this program wants are not switched on.
     let flags = negotiated.offered & !(wanted & !negotiated.wanted);
+    // fuser hides this flag, and without it ignores the upper 32.
+    let flags = flags | InitFlags::FUSE_INIT_EXT.bits();
     let (major, minor) = negotiated.version;
     let mut init = [INIT_BYTES as u32, FUSE_INIT].map(u32::to_ne_bytes).concat();
     init.resize(HEADER_BYTES, 0);
