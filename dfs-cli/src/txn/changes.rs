@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
 use std::io;
 use std::ops::RangeInclusive;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use dfs_client::fs::Transaction;
 use dfs_common::Timestamp;
 use dfs_common::wire::namespace::{FileKind, SetAttributes, SetTime};
-use rustix::fs::{XattrFlags, lgetxattr, llistxattr, lsetxattr};
+use rustix::fs::{XattrFlags, llistxattr, lsetxattr};
 
-/// The kernel's limit for a value, and for a list of names.
-const XATTR_MAX_BYTES: usize = 64 << 10;
+use super::marks::{XATTR_MAX_BYTES, is_opaque, is_removal, xattr};
+use super::moves::{self, Origins};
 
 /// Who makes the changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,12 +40,8 @@ pub(super) struct Changes<'a> {
     pub(super) author: Author,
     /// When the command ran. A file that was written then gets the time of the commit.
     pub(super) ran: RangeInclusive<SystemTime>,
-}
-
-fn xattr(path: &Path, name: &[u8]) -> Option<Vec<u8>> {
-    let mut value = vec![0; XATTR_MAX_BYTES];
-    let length = lgetxattr(path, name, &mut value[..]).ok()?;
-    Some(value[..length].to_vec())
+    /// Empty at first.
+    pub(super) origins: Origins,
 }
 
 /// Those that users set.
@@ -77,6 +73,10 @@ fn refused(path: &Path, what: &str) -> io::Error {
 
 impl Changes<'_> {
     pub(super) async fn plan(&mut self) -> io::Result<()> {
+        // It reads whole files, while the transaction must go on renewing its locks.
+        let (upper, lower) = (self.upper.to_owned(), self.lower.to_owned());
+        self.origins = dfs_tasks::spawn_blocking(move || moves::find(&upper, &lower)).await??;
+        self.rename_moved().await?;
         let mut left = vec![(PathBuf::new(), Layer::Merged, fs::metadata(self.lower).ok())];
         let mut directories = Vec::new();
         while let Some((directory, layer, old)) = left.pop() {
@@ -94,9 +94,7 @@ impl Changes<'_> {
                 let path = directory.join(name);
                 let old = self.entry(&path, &new).await?;
                 if new.is_dir() {
-                    let is_marked =
-                        |name: &str| xattr(&self.upper.join(&path), name.as_bytes()).is_some_and(|value| value == b"y");
-                    let is_opaque = is_marked("trusted.overlay.opaque") || is_marked("user.overlay.opaque");
+                    let is_opaque = is_opaque(&self.upper.join(&path));
                     left.push((path, if is_opaque { Layer::Opaque } else { layer }, old));
                 }
             }
@@ -110,21 +108,82 @@ impl Changes<'_> {
         Ok(())
     }
 
+    /// No rename may replace a file that has yet to move.
+    async fn rename_moved(&mut self) -> io::Result<()> {
+        let moved = self.origins.iter().filter(|(to, origin)| **to != origin.path);
+        let mut left: BTreeMap<_, _> = moved.map(|(to, origin)| (origin.path.clone(), to.clone())).collect();
+        let mut parked = 0;
+        while !left.is_empty() {
+            let obstacle = |to: &Path| left.keys().find(|from| from.starts_with(to) || to.starts_with(from));
+            let free = left.iter().find(|(_, to)| obstacle(to).is_none()).map(|(from, _)| from);
+            let (is_free, next) = (
+                free.is_some(),
+                free.or_else(|| left.values().find_map(|to| obstacle(to))),
+            );
+            let Some((from, to)) = next.cloned().and_then(|from| left.remove_entry(&from)) else {
+                break;
+            };
+            if is_free {
+                self.make_way(&to).await?;
+                self.transaction.rename(from, to).await?;
+                continue;
+            }
+            parked += 1;
+            let is_replaced = |at: &Path| left.values().chain([&to]).any(|to| at.starts_with(to));
+            let directory = from
+                .ancestors()
+                .skip(1)
+                .find(|at| !is_replaced(at))
+                .unwrap_or(Path::new(""));
+            let aside = directory.join(format!(".dfs-txn-{}-{parked}", std::process::id()));
+            self.transaction.rename(&from, &aside).await?;
+            left.insert(aside, to);
+        }
+        Ok(())
+    }
+
+    async fn make_way(&mut self, to: &Path) -> io::Result<()> {
+        let above: Vec<_> = to.ancestors().skip(1).collect();
+        for directory in above.into_iter().rev() {
+            match self.transaction.kind(directory).await? {
+                Some(FileKind::Directory) => continue,
+                Some(_) => self.remove(directory).await?,
+                None => {}
+            }
+            self.transaction.create_dir(directory).await?;
+        }
+        if self.transaction.kind(to).await? == Some(FileKind::Directory) {
+            self.remove(to).await?;
+        }
+        Ok(())
+    }
+
+    /// Where the mount still shows what is at this path.
+    fn before(&self, path: &Path) -> PathBuf {
+        self.lower
+            .join(self.origins.get(path).map_or(path, |origin| &origin.path))
+    }
+
     /// Returns the attributes of what stays in this place.
     async fn entry(&mut self, path: &Path, new: &Metadata) -> io::Result<Option<Metadata>> {
         let stays = match self.transaction.kind(path).await? {
             Some(FileKind::Directory) if new.is_dir() => true,
             Some(FileKind::Regular) if new.is_file() => true,
+            Some(_) if self.origins.contains_key(path) => true,
             Some(_) => self.remove(path).await.map(|()| false)?,
             None => false,
         };
-        let old = stays.then(|| fs::symlink_metadata(self.lower.join(path))).transpose()?;
+        // A directory may have been made for a moved file.
+        let is_made = stays && new.is_dir() && self.transaction.metadata(path).await.is_err();
+        let old = (stays && !is_made)
+            .then(|| fs::symlink_metadata(self.before(path)))
+            .transpose()?;
         match new.file_type() {
-            // That is how an overlay marks a removal.
-            kind if kind.is_char_device() && new.rdev() == 0 => {}
+            _ if is_removal(new) => {}
             kind if kind.is_dir() && stays => {}
             kind if kind.is_dir() => self.transaction.create_dir(path).await?,
             _ if new.nlink() > 1 => return Err(refused(path, "hard links")),
+            _ if self.keeps_content(path) => self.attributes(path, new, old.as_ref()).await?,
             kind if kind.is_symlink() => {
                 self.transaction
                     .symlink(fs::read_link(self.upper.join(path))?, path)
@@ -141,6 +200,10 @@ impl Changes<'_> {
         Ok(old)
     }
 
+    fn keeps_content(&self, path: &Path) -> bool {
+        self.origins.get(path).is_some_and(|origin| !origin.is_rewritten)
+    }
+
     async fn remove(&mut self, path: &Path) -> io::Result<()> {
         if self.transaction.kind(path).await? != Some(FileKind::Directory) {
             return self.transaction.remove_file(path).await;
@@ -152,7 +215,7 @@ impl Changes<'_> {
     }
 
     async fn attributes(&mut self, path: &Path, new: &Metadata, old: Option<&Metadata>) -> io::Result<()> {
-        let before = old.map(|_| xattrs(&self.lower.join(path))).unwrap_or_default();
+        let before = old.map(|_| xattrs(&self.before(path))).unwrap_or_default();
         let after = xattrs(&self.upper.join(path));
         for name in before.keys().filter(|name| !after.contains_key(*name)) {
             self.transaction.set_xattr(path, name, None).await?;
@@ -167,7 +230,8 @@ impl Changes<'_> {
             .or(new.is_file().then_some(mode & 0o777));
         let (seconds, nanos) = (new.mtime(), u32::try_from(new.mtime_nsec()).unwrap_or(0));
         let keeps_time = !self.ran.contains(&new.modified()?)
-            && (new.is_file() || old.is_none_or(|old| old.modified().ok() != new.modified().ok()));
+            && ((new.is_file() && !self.keeps_content(path))
+                || old.is_none_or(|old| old.modified().ok() != new.modified().ok()));
         let set = SetAttributes {
             mode: (given != Some(mode) && !new.is_symlink()).then_some(mode),
             uid: (is_root && new.uid() != old.map_or(uid, Metadata::uid)).then(|| new.uid()),

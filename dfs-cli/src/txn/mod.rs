@@ -3,6 +3,8 @@
 mod changes;
 mod input;
 mod list;
+mod marks;
+mod moves;
 mod overlay;
 mod run;
 

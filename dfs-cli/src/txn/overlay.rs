@@ -101,7 +101,8 @@ impl Overlay {
             "dfs-txn",
             directory,
             "overlay",
-            MountFlags::NOSUID | MountFlags::NODEV,
+            // A moved file may be recognised by its access time.
+            MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOATIME,
             std::ffi::CString::new(options)?.as_c_str(),
         );
         mounted.context("cannot mount an overlay file system; try --scratch with a directory on ext4 or XFS")?;

@@ -152,6 +152,7 @@ impl Job<'_> {
             lower: &self.directory,
             author: self.author,
             ran: begun..=SystemTime::now(),
+            origins: super::moves::Origins::new(),
         };
         match stop.run_until_cancelled(changes.plan()).await.ok_or_else(interrupted)? {
             Ok(()) => transaction.commit().await.map(|()| status),

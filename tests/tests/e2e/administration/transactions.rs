@@ -33,6 +33,21 @@ fails 'not on a mount' dfs txn run model -- true
 test ! -e two/d/new
 "#;
 
+const MOVES: &str = r#"
+mkdir -p $M/m/{open,closed}; cd $M/m; for name in a b linked open/in closed/in; do echo $name > $name; done; ln linked ../twin
+for name in a open/in closed; do dfs acl set $name role:engineer=all; done
+inodes() { stat -c %i "$@" | xargs; }; list() { getfattr -n user.dfs.access --only-values $1; }
+before=$(inodes a b linked open/in); closed=$(list a)
+dfs txn run . -- sh -ec 'mv a t; mv b a; mv t b; mv linked t; mkdir linked; mv t linked/f; chmod 600 linked/f; mv open moved'
+is "$(inodes b a linked/f moved/in)" "$before"; is "$(stat -c %h.%a ../twin) $(ls -A | xargs)" '2.600 a b closed linked moved'
+dfs txn run . -- sh -ec 'mv b c; echo more >> c; echo new > b'
+is "$(list c) $(list moved/in) $(xargs < c)" "$closed $closed a more"
+fails 'lose its access list' dfs txn run . -- mv closed other
+ln c ../second; fails 'lose its access list' dfs txn run . -- sh -ec 'mv c d; echo more >> d'; rm ../second
+for change in 'cat f; echo more >> f' 'touch f'; do fails 'lose its hard links' dfs txn run . -- sh -ec "mv linked/f f; $change"; done
+dfs txn run . -- sh -ec 'rm -r c closed; echo new > unrelated'; cd $L
+"#;
+
 const RIVALS: &str = r#"
 mkdir $M/c; echo 0 > $M/c/n
 add() { for _ in 1 2 3; do dfs txn run $1/c -- sh -c 'echo $(($(cat n) + 1)) > n'; done; }
@@ -54,7 +69,7 @@ is "$(cat two/c/n)" 21
 
 #[test]
 fn a_command_changes_everything_or_nothing() {
-    script(&DevCluster::up(), &format!("{SAME_CHANGES}{RIVALS}"));
+    script(&DevCluster::up(), &format!("{SAME_CHANGES}{MOVES}{RIVALS}"));
 }
 
 #[test]
