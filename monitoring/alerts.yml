@@ -256,6 +256,13 @@ groups:
         annotations:
           summary: "{{ $value }} storage nodes have returned wrong blocks"
           description: "Drain them. Next: dfs health detail"
+      - alert: DfsChangesLost
+        expr: max by (cluster) (dfs_clients_with_lost_changes) > 0
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The mounts of {{ $value }} hosts or users have lost changes that were not synced yet"
+          description: "Their logs name the files. Next: dfs health detail"
 
   - name: dfs-gateways
     rules:

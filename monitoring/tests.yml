@@ -280,6 +280,20 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
+  - name: a mount loses a change
+    interval: 1m
+    input_series:
+      - series: dfs_clients_with_lost_changes{cluster="c", node="meta-1"}
+        values: 0 1 1 0
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="DfsChangesLost"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+
   - name: a metadata server is banned and a storage node is outvoted, and both are replaced
     interval: 1m
     input_series:

@@ -96,7 +96,12 @@ impl Loaded {
                 Err(failure) => tracing::warn!("the certificate is not renewed: {}", failure.line()),
             }
         }
-        Ok(AdminClient::connect(self.config.clone(), credentials, ADMIN_DEADLINE).await?)
+        let client = AdminClient::connect(self.config.clone(), credentials, ADMIN_DEADLINE).await?;
+        // Scheduled backups, standbys and feeds outlive a certificate.
+        if !self.config.keys.is_empty() {
+            client.keep_renewed(&directory);
+        }
+        Ok(client)
     }
 }
 

@@ -37,6 +37,12 @@ pub(crate) struct Failure {
 pub(crate) type Outcome<T = Code> = Result<T, Failure>;
 
 impl Failure {
+    /// Whether the cluster refuses this program's credentials.
+    pub(crate) fn is_lockout(&self) -> bool {
+        let cause = self.error.downcast_ref::<dfs_common::Error>();
+        cause.is_some_and(|cause| cause.code.is_lockout())
+    }
+
     pub(crate) fn new(message: impl Into<String>) -> Self {
         Self {
             code: Code::Failed,

@@ -147,6 +147,13 @@ impl AdminClient {
         })
     }
 
+    /// Renews its certificate in time, for a program that runs for months. `directory` has the
+    /// credentials, and gets the new ones.
+    pub fn keep_renewed(&self, directory: &std::path::Path) {
+        self.network
+            .keep_renewed(directory, self.key_servers.clone().into_iter());
+    }
+
     /// The same connection, with paths that begin at the directory `top`. With a token, it may do
     /// in the namespace only what that allows.
     #[must_use]

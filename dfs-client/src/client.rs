@@ -11,7 +11,9 @@ mod kernel;
 mod listing;
 mod locks;
 mod names;
+mod narrowing;
 mod opening;
+mod owners;
 mod readings;
 mod reopening;
 mod resuming;
@@ -160,7 +162,7 @@ impl Client {
             NamespaceOp::SetAttributes { set, .. } => session.unpaused_for(set).await,
             _ => Some(session.unpaused().await),
         };
-        let change = session.change(caller, op, deadline).await?;
+        let change = self.change_after_write_back(caller, op, deadline).await?;
         if self.shared.syncs_names {
             session.wait_reported(deadline).await?;
         }

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::chunks::Chunks;
 use crate::client::{Client, Shared};
 use crate::conflicts::watch::keep_both;
-use crate::handover::{Handover, SessionState};
+use crate::handover::Handover;
 use crate::kernel::Kernel;
 use crate::keys::Keys;
 use crate::leader::{Leader, LeaderSearch};
@@ -121,8 +121,8 @@ impl Client {
         let resumed = handover.map(|it| &it.session);
         let session = Session::open(Arc::clone(&leader), Arc::clone(&routing), own, keys, resumed, deadline).await?;
         routing.fetch(&leader, 0, deadline).await?;
-        match resumed {
-            Some(state) => begin_resumed(&session, state, deadline).await?,
+        match handover {
+            Some(handover) => begin_resumed(&session, handover, deadline).await?,
             None => begin_new(&session, deadline).await?,
         }
         let mount = Arc::new(Mount::new(
@@ -185,17 +185,24 @@ async fn begin_new(session: &Session, deadline: Instant) -> Result<()> {
     prepared
 }
 
-async fn begin_resumed(session: &Arc<Session>, state: &SessionState, deadline: Instant) -> Result<()> {
-    match session.release_earlier_holds(state, deadline).await {
+async fn begin_resumed(session: &Arc<Session>, handover: &Handover, deadline: Instant) -> Result<()> {
+    const KEYS_PATIENCE: Duration = Duration::from_millis(250);
+    match session.release_earlier_holds(&handover.session, deadline).await {
         // Its first keep-alive opens another session.
         Err(error) if error.code == ErrorCode::SessionExpired => {}
         released => released?,
     }
     // Programs wait for this mount, so keys that it cannot get must not stop it.
-    let session = Arc::clone(session);
-    dfs_tasks::spawn(
-        async move { session.is_of_user() || session.prepare_keys(InodeId::ROOT, deadline).await.is_ok() },
-    );
+    let (session, claims) = (Arc::clone(session), handover.keys.clone());
+    let fetching = dfs_tasks::spawn(async move {
+        if !session.is_of_user() {
+            let _ = session.prepare_keys(InodeId::ROOT, deadline).await;
+        }
+        for claim in claims {
+            let _ = session.keys.prepare(claim, deadline).await;
+        }
+    });
+    let _ = tokio::time::timeout(KEYS_PATIENCE, fetching).await;
     Ok(())
 }
 
@@ -212,6 +219,9 @@ fn start_tasks(tended: &Tended, stop: &CancellationToken) {
     });
     task("keep-alive", |all, stop| {
         Box::pin(Arc::clone(&all.mount.session).keep_alive(stop))
+    });
+    task("losses", |all, stop| {
+        Box::pin(Arc::clone(&all.mount.session).tell_losses(stop))
     });
     task("keys", |all, stop| {
         Box::pin(Arc::clone(&all.mount.session).keep_keys(stop))

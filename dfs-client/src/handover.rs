@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use dfs_common::wire::keys::KeyClaim;
 use dfs_common::{FileHandleId, InodeId, LockOwner, LockTable, MappedHost, SessionId, VolumeId};
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +27,15 @@ pub struct Handover {
     pub(crate) last_program: u64,
     pub(crate) last_wait: u64,
     pub(crate) files: Vec<FileHandover>,
+    /// A change was refused, and neither a handle nor a sync has said so.
+    #[serde(default)]
+    pub(crate) has_refusal: bool,
+    /// Its age and cause. Each new leader must hear of it.
+    #[serde(default)]
+    pub(crate) last_loss: Option<(std::time::Duration, dfs_common::ErrorCode)>,
+    /// The new program fetches these at once, so that it too goes on without key servers.
+    #[serde(default)]
+    pub(crate) keys: Vec<KeyClaim>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -273,6 +273,47 @@ impl Keys {
         Ok(self.known.lock().ring.rewrap(binding, &file.key, directory.volume)?)
     }
 
+    /// Claims to the KEKs that this client has, in the order of their volumes. The inode that it
+    /// showed may be gone, so the oldest known directory comes first.
+    pub(crate) fn claims(&self) -> Vec<KeyClaim> {
+        let mut oldest = BTreeMap::from([(VolumeId::DEFAULT, InodeId::ROOT)]);
+        for (&inode, &volume) in self.volumes.lock().iter() {
+            oldest
+                .entry(volume)
+                .and_modify(|it| *it = inode.min(*it))
+                .or_insert(inode);
+        }
+        let both = |&Fetched { claim, .. }: &Fetched| {
+            let other = oldest.get(&claim.volume).filter(|&&inode| inode != claim.inode);
+            other
+                .map(|&inode| KeyClaim { inode, ..claim })
+                .into_iter()
+                .chain([claim])
+        };
+        self.known.lock().fetched.values().flat_map(both).collect()
+    }
+
+    /// Checks that the key service answers a request for these KEKs now, if only with a refusal.
+    pub(crate) async fn check_served(&self, claim: KeyClaim, deadline: Instant) -> Result<()> {
+        if self.service.is_none() {
+            return Ok(());
+        }
+        let is_refusal = |code: ErrorCode| {
+            code.is_forbidden()
+                || matches!(
+                    code,
+                    ErrorCode::KeyMisbound | ErrorCode::StaleInode | ErrorCode::NotFound
+                )
+        };
+        match self
+            .fetch(&self.turn(deadline).await?, claim, KeyUse::Open, deadline)
+            .await
+        {
+            Err(error) if is_refusal(error.code) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
     pub(crate) fn is_prepared(&self, claim: KeyClaim) -> bool {
         let is_current = |fetched: &Fetched| fetched.claim.session == claim.session;
         self.service.is_none() || self.known.lock().fetched.get(&claim.volume).is_some_and(is_current)

@@ -200,7 +200,7 @@ impl Leader {
     ) -> BoxFuture<'a, Result<Answer>> {
         Box::pin(async move {
             let mut attempt_time = ATTEMPT;
-            let mut repeated = false;
+            let (mut repeated, mut was_refused) = (false, false);
             let mut last: Option<(MetaId, Error)> = None;
             loop {
                 let remaining = deadline.saturating_duration_since(Instant::now());
@@ -245,6 +245,11 @@ impl Leader {
                             self.network.hear_names(table);
                         }
                         return Ok(Answer { response, repeated });
+                    }
+                    // One refused handshake may be that server's fault: its machine was replaced.
+                    Err(error) if error.code.is_lockout() && !was_refused && !self.network.is_connected(server) => {
+                        (last, was_refused, repeated) = (Some((server.0, error)), true, true);
+                        self.search.lock().failed(server.0, self.now_ms())
                     }
                     Err(error) if error.retry_class() == RetryClass::Fatal => {
                         let response = MetaResponse::Failed(error);

@@ -207,7 +207,7 @@ impl Mount {
                     return;
                 }
                 drop(exchange);
-                tokio::time::sleep(PAUSE).await;
+                mount.session.pause_until_admitted(PAUSE).await;
             }
         });
     }
@@ -243,7 +243,7 @@ impl Mount {
         dfs_tasks::spawn(async move {
             let _used = used;
             while mount.check_session(&file).is_ok() && mount.unlock(&file, owner, LockRange::WHOLE).await.is_err() {
-                tokio::time::sleep(PAUSE).await;
+                mount.session.pause_until_admitted(PAUSE).await;
             }
             file.lockers.unlocked(owner);
         });

@@ -143,6 +143,16 @@ impl ClientNetwork {
         }
     }
 
+    pub(crate) fn keep_renewed(
+        &self,
+        directory: &std::path::Path,
+        servers: impl Iterator<Item = (MetaId, SocketAddr)>,
+    ) {
+        if let Link::Quic(endpoint) = &self.link {
+            dfs_net::keep_renewed(endpoint, directory, servers);
+        }
+    }
+
     pub(crate) fn hear_names(&self, table: &dfs_common::RoutingTable) {
         if let Link::Quic(endpoint) = &self.link {
             endpoint.hear_reported_names(table);
@@ -181,7 +191,7 @@ impl ClientNetwork {
         }
     }
 
-    pub(crate) fn is_connected(&self, node: (StorageId, SocketAddr)) -> bool {
+    pub(crate) fn is_connected(&self, node: (impl Into<dfs_common::NodeName>, SocketAddr)) -> bool {
         match &self.link {
             Link::Quic(endpoint) => endpoint.peer(node.0.into(), node.1).is_connected(),
             Link::Memory(_) => true,

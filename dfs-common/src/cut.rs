@@ -100,6 +100,24 @@ pub struct CutsSince {
     pub last_left_bytes: u64,
 }
 
+/// The bytes of a chunk that no cut since some epoch has touched. The default has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uncut {
+    end: u64,
+    holes: Vec<Range<u64>>,
+}
+
+impl Uncut {
+    #[must_use]
+    pub fn covers(&self, bytes: &Range<u64>) -> bool {
+        bytes.end <= self.end
+            && self
+                .holes
+                .iter()
+                .all(|hole| hole.end <= bytes.start || bytes.end <= hole.start)
+    }
+}
+
 impl LastCuts {
     /// Older cuts are forgotten. A mount that writes learns of a cut within a second or two, and a
     /// cut replaces the previous ones that removed no more than it did.
@@ -149,6 +167,21 @@ impl LastCuts {
         self.later(known).filter_map(move |cut| match cut.kind {
             CutKind::Hole { start, end } if cut.epoch > known => Some(start..end),
             _ => None,
+        })
+    }
+
+    /// For a chunk that begins at this offset, and has seen the epoch `known`.
+    #[must_use]
+    pub fn uncut(&self, known: CutEpoch, chunk_start: u64) -> Uncut {
+        // It may have seen only a part of a cut in progress.
+        let known = CutEpoch(known.0 & !1);
+        let within = |at: u64| at.saturating_sub(chunk_start);
+        self.since(known).map_or_else(Uncut::default, |since| Uncut {
+            end: within(since.left_bytes),
+            holes: self
+                .holes_since(known)
+                .map(|hole| within(hole.start)..within(hole.end))
+                .collect(),
         })
     }
 

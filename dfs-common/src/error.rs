@@ -202,6 +202,23 @@ impl<R: Reason> From<R> for Error {
     }
 }
 
+impl ErrorCode {
+    /// The cluster forbids it until somebody decides otherwise, so waiting does not help.
+    #[must_use]
+    pub const fn is_forbidden(self) -> bool {
+        matches!(
+            self,
+            Self::AccessDenied | Self::NotPermitted | Self::ReadOnly | Self::QuotaExceeded
+        )
+    }
+
+    /// The cluster accepts no request with these credentials, or of this program.
+    #[must_use]
+    pub const fn is_lockout(self) -> bool {
+        matches!(self, Self::Unauthorized | Self::Incompatible)
+    }
+}
+
 impl Error {
     pub fn new(code: ErrorCode, detail: impl Into<String>) -> Self {
         Self {

@@ -78,6 +78,7 @@ codes! {
     GatewayDown = "GATEWAY_DOWN",
     MetaBanned = "META_BANNED",
     NodeOutvoted = "NODE_OUTVOTED",
+    ChangesLost = "CHANGES_LOST",
 }
 
 impl fmt::Display for HealthCode {

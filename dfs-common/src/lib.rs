@@ -53,7 +53,7 @@ pub use chain::{
     ChainCondition, ChainInfo, ChainMember, ChainTable, Duty, MemberState, MetaPlace, NodeInfo, Rest, RoutingTable,
 };
 pub use conflict::{Conflict, ConflictId, ConflictState, Divergence, Resolution, Settlement, Verdict};
-pub use cut::{CutEpoch, CutKind, CutsSince, LastCuts};
+pub use cut::{CutEpoch, CutKind, CutsSince, LastCuts, Uncut};
 pub use errno::{DiskCall, Meaning, Scarce};
 pub use error::{Error, ErrorCode, Reason, Result, RetryClass};
 pub use health::{HealthChange, HealthCode, HealthEvent, Problem};

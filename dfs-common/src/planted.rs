@@ -126,6 +126,11 @@ bugs! {
         OvertakenSent = "appends are sent although another mount has extended the file";
         PlaceCheckedOnce = "an append in progress is not checked again when its lease expires";
     }
+    /// Bugs in what a mount answers without the metadata group.
+    PREDICTIONS {
+        ChownLeavesBuffer = "a file gets another owner while its bytes are not counted yet";
+        TokenLinksAlone = "a token's mount makes a link without asking";
+    }
     /// Bugs in Byzantine mode.
     BYZANTINE {
         QuorumOfTwo = "two votes of four are a quorum";

@@ -176,6 +176,15 @@ impl Directories {
         (self.next.load(Ordering::Relaxed), open)
     }
 
+    /// What [`Self::removed`] would show. [`Self::note`] takes it before [`Self::restore`].
+    pub(crate) fn last_attributes(&self) -> Vec<Attributes> {
+        self.open
+            .lock()
+            .values()
+            .filter_map(|open| open.attributes.clone())
+            .collect()
+    }
+
     /// A listing goes on where it was, since its offsets do not depend on the handle.
     pub(crate) fn restore(&self, client: &Client, next: u64, open: &[(u64, InodeId)]) {
         self.next.store(next, Ordering::Relaxed);

@@ -39,6 +39,8 @@ pub struct Handover {
 pub(crate) struct HandlersState {
     pub(crate) next_directory: u64,
     pub(crate) directories: Vec<(u64, InodeId)>,
+    #[serde(default)]
+    pub(crate) directory_attributes: Vec<dfs_common::wire::namespace::Attributes>,
     pub(crate) with_set_id: Vec<InodeId>,
     pub(crate) appending: Vec<FileHandleId>,
     pub(crate) wal_indexes: Vec<InodeId>,
@@ -79,6 +81,9 @@ impl Served {
         let mut attempts = 0;
         loop {
             leaving.write_back().await;
+            if let Err(error) = self.client.check_key_service().await {
+                return NotReplaced::Client(error);
+            }
             let why = self.attempt(mount_point, &leaving, replace).await;
             attempts += 1;
             if attempts == ATTEMPTS || !matches!(why, NotReplaced::Busy | NotReplaced::Client(_)) {

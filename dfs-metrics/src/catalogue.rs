@@ -256,6 +256,8 @@ singles! {
             "Metadata servers that have contradicted themselves, and have not been replaced.";
         OutvotedNodes = "dfs_outvoted_nodes", None, Gauge, META,
             "Storage nodes whose answer to a read two others have contradicted in the last hour.";
+        LosingClients = "dfs_clients_with_lost_changes", None, Gauge, META,
+            "Hosts and users whose mounts have lost an acknowledged change in the last hour.";
         KnowsLeader = "dfs_metadata_knows_leader", None, Gauge, META, "1 if this server knows a leader.";
         Term = "dfs_metadata_term", None, Gauge, META, "Number of the present term. With Raft, each election raises it.";
         UnappliedEntries = "dfs_metadata_unapplied_entries", None, Gauge, META,
@@ -333,6 +335,7 @@ singles! {
 
         HasSession = "dfs_mount_has_session", None, Gauge, MOUNTS, "1 if the metadata group has renewed the session in time.";
         OpenFiles = "dfs_mount_open_files", None, Gauge, MOUNTS, "Files that are open or have unsent changes.";
+        LostChanges = "dfs_mount_lost_changes", None, Counter, MOUNTS, "Changes and writes that were acknowledged, and then refused or given up.";
         BufferedBytes = "dfs_mount_buffered", Bytes, Gauge, MOUNTS, "Written data that no storage node has yet.";
     }
 }

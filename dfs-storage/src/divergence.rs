@@ -11,8 +11,9 @@
 //! acknowledged. If the chain has a mutation's request under another version, its client has sent
 //! it again.
 
+use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::wire::storage::{BlockCondition, BlockRun, ChunkState, Remembered};
-use dfs_common::{BlockIndex, ChunkVersion, Level};
+use dfs_common::{BlockIndex, ChunkVersion, Level, Uncut};
 
 /// Blocks in one write to the chain; with their seals they fit into 1 MiB.
 pub(crate) const MAX_BLOCKS: u32 = 128;
@@ -37,17 +38,22 @@ pub struct Findings {
 
 /// Compares a returning member's state of a chunk with the chain's.
 #[must_use]
-pub fn compare(member: &ChunkState, chain: &ChunkState) -> Findings {
-    compare_where(member, chain, |_| true)
+pub fn compare(member: &ChunkState, chain: &ChunkState, uncut: &Uncut) -> Findings {
+    compare_where(member, chain, uncut, |_| true)
 }
 
 /// The same for a member that is not believed: whatever would replace a block is a conflict.
 #[must_use]
-pub fn compare_unproven(member: &ChunkState, chain: &ChunkState) -> Findings {
-    compare_where(member, chain, ChunkVersion::is_none)
+pub fn compare_unproven(member: &ChunkState, chain: &ChunkState, uncut: &Uncut) -> Findings {
+    compare_where(member, chain, uncut, ChunkVersion::is_none)
 }
 
-fn compare_where(member: &ChunkState, chain: &ChunkState, may_replace: fn(ChunkVersion) -> bool) -> Findings {
+fn compare_where(
+    member: &ChunkState,
+    chain: &ChunkState,
+    uncut: &Uncut,
+    may_replace: fn(ChunkVersion) -> bool,
+) -> Findings {
     let mut findings = Findings::default();
     let (its, chains) = (member.vector(), chain.vector());
     for run in &member.runs {
@@ -63,7 +69,10 @@ fn compare_where(member: &ChunkState, chain: &ChunkState, may_replace: fn(ChunkV
             }
             // A hole has no version; the last mutation that cut the chunk stands in for it.
             let last = if there.is_none() { chain.memory.trimmed } else { there };
-            if its.has(last) && may_replace(there) {
+            // That may have been elsewhere in the chunk, or a fence that removed nothing.
+            let bytes = u64::from(block) * BLOCK_SIZE_BYTES as u64..u64::from(one.end_bytes());
+            let is_spared = there.is_none() && uncut.covers(&bytes);
+            if (its.has(last) || is_spared) && may_replace(there) {
                 let condition = BlockCondition {
                     block: BlockIndex(block),
                     version: there,
@@ -173,7 +182,7 @@ mod tests {
         );
         // The chain continued from 1.1 and has written block 7 since.
         let chain = state(&[v(1, 1)], v(2, 2), &[run(0, 1, v(1, 1)), run(7, 1, v(2, 2))], &[]);
-        let findings = compare(&member, &chain);
+        let findings = compare(&member, &chain, &Uncut::default());
         assert_eq!(findings.both, []);
         let found: Vec<_> = findings
             .ahead
@@ -190,6 +199,30 @@ mod tests {
     }
 
     #[test]
+    fn only_a_cut_of_its_own_bytes_conflicts_with_an_appended_block() {
+        use dfs_common::{CutKind, LastCuts};
+
+        let member = state(&[], v(1, 2), &[run(8, 1, v(1, 2))], &[request(2, v(1, 2), Level::One)]);
+        let mut chain = state(&[v(1, 1)], v(2, 2), &[], &[]);
+        chain.memory.trimmed = v(2, 2);
+        let hole = |start| CutKind::Hole { start, end: start + 9 };
+        let truncation = CutKind::Truncation {
+            length_bytes: 8 * 4096 + 99,
+        };
+        for (kind, ahead) in [
+            (CutKind::Garbage, 1),
+            (hole(0), 1),
+            (hole(8 * 4096), 0),
+            (truncation, 0),
+        ] {
+            let mut cuts = LastCuts::default();
+            cuts.note(CutEpoch(1), kind, 8 * 4096 + 100);
+            let found = compare(&member, &chain, &cuts.uncut(CutEpoch::NONE, 0));
+            assert_eq!((found.ahead.len(), found.both.len()), (ahead, 1 - ahead), "{kind:?}");
+        }
+    }
+
+    #[test]
     fn what_both_wrote_is_a_conflict_and_an_overwrite_of_what_both_knew_is_not() {
         let member = state(&[], v(1, 3), &[run(0, 4, v(1, 3))], &[request(3, v(1, 3), Level::One)]);
         // In the chain, blocks 0 and 3 are as both sides knew them, block 1 was rewritten, and
@@ -200,7 +233,7 @@ mod tests {
             &[run(0, 1, v(1, 2)), run(1, 1, v(2, 3)), run(3, 1, v(1, 1))],
             &[],
         );
-        let findings = compare(&member, &chain);
+        let findings = compare(&member, &chain, &Uncut::default());
         let full = |first, blocks| BlockRun {
             last_length_bytes: 4096,
             ..run(first, blocks, v(1, 3))
@@ -217,9 +250,9 @@ mod tests {
         let member = state(&[], v(1, 2), &[run(0, 1, v(1, 2))], &[request(2, v(1, 2), Level::One)]);
         let mut chain = state(&[v(1, 1)], v(2, 2), &[], &[]);
         chain.memory.trimmed = v(2, 2);
-        assert_eq!(compare(&member, &chain).both.len(), 1);
+        assert_eq!(compare(&member, &chain, &Uncut::default()).both.len(), 1);
         chain.memory.trimmed = v(1, 1);
-        assert_eq!(compare(&member, &chain).ahead.len(), 1);
+        assert_eq!(compare(&member, &chain, &Uncut::default()).ahead.len(), 1);
     }
 
     #[test]
@@ -233,13 +266,13 @@ mod tests {
             let member = state(&[], v(1, 2), &[run(0, 1, v(1, 2))], &[request(2, v(1, 2), level)]);
             let requests = [request(2, v(2, 5), Level::One)];
             let chain = state(&[v(1, 1)], v(2, 5), &[], if again { &requests } else { &[] });
-            let findings = compare(&member, &chain);
+            let findings = compare(&member, &chain, &Uncut::default());
             assert_eq!(findings.ahead.len() + findings.both.len(), found, "{level} {again}");
         }
         let member = state(&[], v(1, 2), &[run(0, 1, v(1, 2))], &[]);
         let chain = state(&[v(1, 1)], v(2, 5), &[], &[]);
         assert_eq!(
-            compare(&member, &chain),
+            compare(&member, &chain, &Uncut::default()),
             Findings::default(),
             "forgotten, so stable for long"
         );
@@ -254,7 +287,7 @@ mod tests {
             &[request(2, v(1, 2), Level::One)],
         );
         let chain = state(&[v(1, 1)], v(2, 2), &[], &[]);
-        let sizes: Vec<_> = compare(&member, &chain)
+        let sizes: Vec<_> = compare(&member, &chain, &Uncut::default())
             .ahead
             .iter()
             .map(|piece| (piece.run.blocks, piece.run.last_length_bytes))

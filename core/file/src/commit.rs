@@ -3,7 +3,7 @@
 use dfs_common::planted::{self, Bug};
 use dfs_common::units::GROWTH_BYTES;
 use dfs_common::wire::namespace::{Attributes, SetAttributes, SetTime, WriteCommit};
-use dfs_common::{Hold, Timestamp, VolumeId};
+use dfs_common::{Error, Hold, Timestamp, VolumeId};
 
 use super::dirty::FLUSH_AGE_MS;
 use super::pending::{CommitReason, GrowingFile, Lengths, PendingCommit, Unannounced};
@@ -238,6 +238,13 @@ impl FileCore {
     pub fn abandon_commit(&mut self) {
         self.pending = None;
         self.forget_unreported();
+    }
+
+    /// The group forbids the commit, so the file keeps the length that it has there.
+    pub fn lose_commit(&mut self, error: Error) {
+        self.abandon_commit();
+        self.content_changed();
+        self.lose_slab(error);
     }
 
     pub(crate) fn forget_unreported(&mut self) {

@@ -365,7 +365,7 @@ impl FileCore {
 
     /// The length up to which the file has drawn room.
     pub fn drawn_to(&self) -> u64 {
-        self.length().max(self.draws.end())
+        self.length().max(self.draws.end(self.owner()))
     }
 
     pub const fn owner(&self) -> Owner {

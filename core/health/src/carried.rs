@@ -59,7 +59,7 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::KeyWrapperFailed => is_unheard || is_down,
         // These end with the process.
         C::ResourcesShort | C::ClockSkew | C::PortTaken | C::Panicked | C::OldAddress | C::KeyServerDown => is_unheard,
-        C::CertExpires | C::LinkSlow => led_ms < MOUNTS_HEARD_MS,
+        C::CertExpires | C::LinkSlow | C::ChangesLost => led_ms < MOUNTS_HEARD_MS,
         C::NodeLockedOut => is_unheard || (is_down && led_ms < MOUNTS_HEARD_MS),
         C::RemovedFilesOpen => status.orphans > 0 && led_ms < KEEPERS_SEEN_MS,
         C::KeysLost => !reports.any(|report| report.serves && report.lost.is_some()),

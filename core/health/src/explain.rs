@@ -561,6 +561,16 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "The node repairs that chunk if its store is at fault, and `dfs scrub errors` lists it. Otherwise copy its chains to other nodes with `dfs node drain`. Examine the machine. The finding ends an hour after the last report.",
         ],
     ),
+    entry(
+        HealthCode::ChangesLost,
+        Health::Ok,
+        "A mount has lost a change that it had acknowledged, within the last hour",
+        [
+            "The mount was paused or cut off while others changed the file or its permissions, or its chains took no writes.",
+            "The change was not synced yet. The next `fsync` or `close` of the file gives an error.",
+            "The mount's log names each change. Check those files, and write them again.",
+        ],
+    ),
 ];
 
 /// docs/reference/health.md

@@ -212,6 +212,11 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
             issue: dfs_common::CertificateIssue(0),
             proof: Vec::new(),
         }),
+        HealthCode::ChangesLost => status.unconfirmed.push(dfs_common::Problem {
+            code,
+            subject: "client-1".into(),
+            detail: "client-1 has lost a change".into(),
+        }),
         HealthCode::NodeOutvoted => status.outvoted.push(dfs_common::wire::byzantine::OutvotedReport {
             what: dfs_common::wire::byzantine::Outvoted {
                 node: dfs_common::StorageId(2),

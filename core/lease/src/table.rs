@@ -13,6 +13,7 @@ mod holds;
 mod leased;
 mod pause;
 mod programs;
+mod room;
 mod users;
 mod write;
 mod writers;
@@ -161,6 +162,9 @@ pub struct LeaseTable {
     /// The volumes of the files that each session was told about.
     volumes: BTreeMap<SessionId, BTreeSet<VolumeId>>,
     pauses: Pauses,
+    room: room::RoomRecalls,
+    /// All files with a write lease, and some whose lease has ended without a return.
+    written: BTreeSet<InodeId>,
 }
 
 impl LeaseTable {
@@ -192,6 +196,8 @@ impl LeaseTable {
             fenced: BTreeSet::new(),
             last_grant: KEPT,
             volumes: BTreeMap::new(),
+            room: room::RoomRecalls::default(),
+            written: BTreeSet::new(),
         }
     }
 

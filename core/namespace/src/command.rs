@@ -242,6 +242,13 @@ pub enum CommandKind {
     Finalize(u32),
     /// The same in a cluster that has just been founded, which needs no audit record.
     BeginWith(u32),
+    /// The session gives up the rest of the reservation with this end. From protocol 37 on.
+    Abandon {
+        session: SessionId,
+        end: InodeId,
+    },
+    /// No chain has chunks under these numbers any more.
+    Swept(crate::abandoned::Abandoned),
 }
 
 /// Keeps the data of a file for a clone. The leader has checked that the source may be read.

@@ -1,5 +1,6 @@
 //! Conditions for changes that were allowed or made elsewhere, on a state that may be gone.
 
+use dfs_common::actor::Actor;
 use dfs_common::wire::meta::{ChangeRequest, InodeVersion, Premise};
 use dfs_common::wire::namespace::{NamespaceOp, RenameMode};
 use dfs_common::{ActorId, InodeId};
@@ -75,6 +76,11 @@ pub(crate) fn check_caller<'a, R: Rows + ?Sized>(
     Ok(context)
 }
 
+/// Whether only its kernel has checked what this caller removes. A user is checked in full.
+pub fn checks_remover(actor: Option<&Actor>, uid: u32) -> bool {
+    actor.map_or(uid != 0, |actor| actor.is_many() && !actor.is_root(uid))
+}
+
 /// Repeats those checks of a removal or rename that depend on where its names lead. A kernel makes
 /// them on the inodes that it has looked up, and another mount can replace these meanwhile.
 fn check_remover<R: Rows + ?Sized>(
@@ -84,11 +90,7 @@ fn check_remover<R: Rows + ?Sized>(
     op: &NamespaceOp,
 ) -> OpResult<()> {
     let uid = context.caller.uid;
-    // A user's changes are checked in full.
-    if context
-        .user
-        .map_or(uid == 0, |actor| !actor.is_many() || actor.is_root(uid))
-    {
+    if !checks_remover(context.user, uid) {
         return Ok(());
     }
     let moved_names = match op {

@@ -267,6 +267,7 @@ fn orphan_keeper<S: Rows + ?Sized>(
     }
     let inode = InodeId(id.0);
     rows.put(keys::inode(inode), keeper.encode()?);
+    crate::removed::note_orphan(rows, counters, &keeper)?;
     let orphan = OrphanRow {
         unlinked_at: now,
         linkable: false,

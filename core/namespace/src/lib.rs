@@ -20,6 +20,7 @@
     )
 )]
 
+mod abandoned;
 mod access;
 mod acl;
 mod atomic;
@@ -39,6 +40,8 @@ mod ops;
 mod quotas;
 mod read;
 mod refusal;
+mod release;
+mod removed;
 mod rows;
 pub mod state;
 pub mod store;
@@ -53,10 +56,13 @@ mod oracle;
 #[cfg(test)]
 mod tests;
 
+pub use abandoned::Abandoned;
+pub use access::depth::{HELD_DEPTH_MAX, LOCAL_LEVELS_MAX, SUNK_LEVELS_MAX};
 pub use access::predict::{HeldInodes, predict_permission, predict_rights};
 pub use atomic::UPLOADS;
 pub use audit::is_denial;
 pub use change::change;
+pub use conditions::checks_remover;
 pub use context::Context;
 pub use name_hash::NameHash;
 pub use obstacle::{Growing, Obstacle, OpError, OpResult};

@@ -7,13 +7,16 @@ use dfs_common::inode_rules::links_after_removal;
 use dfs_common::wire::namespace::{Attributes, Caller, FileKind};
 use dfs_common::{ErrorCode, Hold, InodeId, SessionId, Timestamp, TrashId, TrashTime, ValidName};
 
-use super::locked;
-use super::rows::{Body, Counters, DentryRow, HoldRow, InodeRow, OrphanRow, TrashParentRow, TrashRow};
+use super::rows::{Body, Counters, DentryRow, HoldRow, InodeRow, OrphanRow, TrashParentRow, TrashRow, XattrRow};
+use super::{abandoned, locked, removed};
+use crate::acl::ACCESS;
 use crate::context::Context;
 use crate::home::Home;
 use crate::name_hash::NameHash;
 use crate::obstacle::{Growing, Obstacle, OpError, OpResult};
 use crate::refusal::Refusal;
+use crate::release::has_protocol_37;
+use crate::removed::Passage;
 use crate::store::keys::{self, PROBES, Slot};
 use crate::store::{self, Overlay, Rows, StoreError};
 
@@ -125,6 +128,9 @@ fn search<R: Rows + ?Sized>(
 
 /// Removes the rows of an unlinked file whose chunks are gone.
 pub(crate) fn forget_orphan<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: InodeId) -> Result<(), StoreError> {
+    if let Some(row) = InodeRow::get(rows, inode)? {
+        removed::release(rows, &row)?;
+    }
     forget_inode(rows, inode)?;
     rows.delete(keys::orphan(inode));
     Ok(())
@@ -132,19 +138,24 @@ pub(crate) fn forget_orphan<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: 
 
 pub(crate) fn forget_inode<S: Rows + ?Sized>(rows: &mut Overlay<'_, S>, inode: InodeId) -> Result<(), StoreError> {
     let row = InodeRow::get(rows, inode)?;
+    let mut posix_list = None;
     if row.as_ref().is_none_or(|row| row.xattr_bytes > 0) {
         let (from, to) = keys::xattrs(inode);
         // The limit on the size of an inode's attributes also bounds their number.
-        for (key, _) in rows.scan(&from, &to, usize::MAX)? {
+        for (key, value) in rows.scan(&from, &to, usize::MAX)? {
+            let xattr: XattrRow = store::decode(&key, &value)?;
+            posix_list = posix_list.or((xattr.name == ACCESS).then_some(xattr));
             rows.delete(key);
         }
     }
     if row.as_ref().is_some_and(InodeRow::is_directory) && rows.get(&keys::trash_parent(inode))?.is_some() {
         rows.delete(keys::trash_parent(inode));
     }
-    // The list of a directory stays, since what has moved out of it may have inherited the list.
-    if row.is_some_and(|row| row.guard == Some(inode) && !row.is_directory()) {
-        rows.delete(keys::access(inode));
+    match row {
+        // Its access list stays, since what has moved out of it may have inherited the list.
+        Some(row) if row.is_directory() => removed::keep(rows, inode, Passage { row, posix_list })?,
+        Some(row) if row.guard == Some(inode) => rows.delete(keys::access(inode)),
+        _ => {}
     }
     rows.delete(keys::inode(inode));
     locked::forget(rows, inode)
@@ -235,6 +246,17 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
         }
     }
 
+    /// Notes that one of the inode's names has moved.
+    pub(crate) fn move_home(&self, row: &mut InodeRow, from: InodeId, (to, slot): (InodeId, Slot)) -> OpResult<()> {
+        if row.home.directory().is_some() {
+            row.home = self.home(to, slot);
+        } else if !row.is_directory() && has_protocol_37(self.rows)? {
+            row.home.remove_name(from);
+            row.home.add_name(to);
+        }
+        Ok(())
+    }
+
     /// Notes that users may do less with this inode than before.
     pub(crate) const fn restricts(&mut self, row: &InodeRow) {
         // Without users there are no capabilities.
@@ -287,6 +309,7 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
             }
             .into());
         };
+        abandoned::note(self.rows, row.first..inode, self.context.time)?;
         row.first = inode.next();
         self.rows.put(key, store::encode(&row)?);
         Ok(inode)
@@ -340,6 +363,7 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     pub(crate) fn drop_link(&mut self, last: LastName<'_>, inode: InodeId, mut row: InodeRow) -> OpResult<u32> {
         row.nlink = links_after_removal(row.kind(), row.nlink);
         if row.nlink > 0 {
+            row.home.remove_name(last.directory);
             row.touch_ctime(self.now());
             self.put_inode(inode, &row)?;
             return Ok(row.nlink);
@@ -356,13 +380,14 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
         if let Some(until) = until {
             self.put_trash(TrashId { until, inode }, last, &row)?;
         } else {
-            self.put_orphan(inode, Unnamed::Removed)?;
+            self.put_orphan(inode, &row, Unnamed::Removed)?;
         }
         Ok(0)
     }
 
     /// Records that the inode has no name, so that its chunks are purged when nobody has it open.
-    pub(crate) fn put_orphan(&mut self, inode: InodeId, why: Unnamed) -> OpResult<()> {
+    pub(crate) fn put_orphan(&mut self, inode: InodeId, row: &InodeRow, why: Unnamed) -> OpResult<()> {
+        removed::note_orphan(self.rows, self.counters, row)?;
         let orphan = OrphanRow {
             unlinked_at: self.now(),
             linkable: why == Unnamed::NeverNamed,
@@ -392,6 +417,13 @@ impl<'t, 's, S: Rows + ?Sized> Transaction<'t, 's, S> {
     /// Records where the inode was.
     fn put_trash(&mut self, id: TrashId, last: LastName<'_>, removed: &InodeRow) -> OpResult<()> {
         let removed_at = self.now();
+        // Its directory may leave the trash before it.
+        if matches!(removed.body, Body::Regular { .. }) {
+            removed::note_orphan(self.rows, self.counters, removed)?;
+        } else if removed.is_directory() {
+            let (row, posix_list) = (removed.clone(), None);
+            removed::keep(self.rows, id.inode, Passage { row, posix_list })?;
+        }
         if self.context.keeps_paths {
             let key = keys::trash_parent(last.directory);
             let mut parent: TrashParentRow = store::get(self.rows, &key)?.unwrap_or_default();

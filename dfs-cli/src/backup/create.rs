@@ -122,6 +122,10 @@ impl Job<'_> {
             let mut next = Instant::now() + every;
             self.backup.tally = Arc::default();
             if let Err(failure) = self.once().await {
+                let top = self.backup.cluster.client.attributes(self.backup.top.0).await;
+                if failure.is_lockout() || top.is_err_and(|it| it.code == dfs_common::ErrorCode::StaleInode) {
+                    return Err(failure);
+                }
                 output::complain(&failure.line());
                 next = next.min(Instant::now() + AGAIN_AFTER);
             }

@@ -92,6 +92,7 @@ impl Follower<'_> {
                     output::line("the cluster was promoted, and follows no backups any more");
                     break;
                 }
+                Err(error) if error.code.is_lockout() => return Err(error.into()),
                 Err(error) => Err(error.into()),
             };
             let pause = outcome

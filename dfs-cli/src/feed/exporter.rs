@@ -112,6 +112,10 @@ impl Exporter {
             let (mut left, mut outage) = (&lines[..], Outage::default());
             while !left.is_empty() {
                 if let Err(error) = self.receiver.deliver(&mut left).await {
+                    // Its credentials were read at the start.
+                    if super::nats::is_refusal(&error) {
+                        return Err(error.into());
+                    }
                     outage.pause(Failure::from(error).line()).await;
                 }
             }

@@ -177,7 +177,7 @@ impl Nats {
     }
 }
 
-fn is_refusal(error: &anyhow::Error) -> bool {
+pub(super) fn is_refusal(error: &anyhow::Error) -> bool {
     use ConnectErrorKind::{Authentication, AuthorizationViolation, Tls};
     let kind = error
         .downcast_ref::<async_nats::ConnectError>()

@@ -21,6 +21,9 @@ use crate::system::{daemon, process, runtime};
 /// Between two attempts to reach a cluster that does not answer yet.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
+/// Each attempt reads the credentials again, which may just be being renewed.
+const REFUSALS_MAX: u32 = 6;
+
 /// How long a mount's process may take to write its remaining data after the unmount: the client's
 /// own deadline for its last write, and a margin.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(35);
@@ -54,13 +57,23 @@ async fn connect(loaded: &Loaded, settings: &Settings, token: Option<&str>) -> O
     }
 }
 
-/// Programs wait for this mount, and would lose it if this process gave up.
+/// Programs wait for this mount, and lose it if this process gives up. It does that only when the
+/// cluster keeps refusing it.
 async fn resume(loaded: &Loaded, settings: &Settings, token: Option<&str>, handover: &Handover) -> Outcome<Client> {
+    let mut refusals = 0;
     loop {
         let options = mount_client(loaded, settings, token.map(str::to_owned))?;
         match Client::resume(options, handover.client.clone()).await {
             Ok(client) => return Ok(client),
-            Err(error) => tracing::warn!(%error, "waiting for the cluster"),
+            Err(error) if error.code.is_lockout() && refusals == REFUSALS_MAX => {
+                return Err(error
+                    .context("the cluster refuses this mount; unmount it, and mount again")
+                    .into());
+            }
+            Err(error) => {
+                refusals += u32::from(error.code.is_lockout());
+                tracing::warn!(%error, "waiting for the cluster");
+            }
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
@@ -73,7 +86,7 @@ pub(super) fn serve(
     start: Start,
 ) -> Outcome {
     if matches!(start, Start::Rehearsal) {
-        runtime::block_on(async { Ok(connect(loaded, settings, token).await?.close().await?) })?;
+        runtime::block_on(async { Ok(connect(loaded, settings, token).await?.rehearse().await?) })?;
         replacing::say_able();
         return Ok(Code::Ok);
     }

@@ -218,7 +218,12 @@ fn change(place: &Place, value: &str) -> Outcome<()> {
         // Its own list has changed, and everything that inherits it has the change already.
         return Ok(());
     }
-    pass_on(place, &before)
+    pass_on(place, &before).map_err(|failure| Failure {
+        error: failure
+            .error
+            .context("the list is changed, but not passed on to all that lies below"),
+        ..failure
+    })
 }
 
 /// Gives everything below that the list of `before` governs the list of its directory.

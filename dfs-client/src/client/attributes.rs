@@ -12,6 +12,8 @@ use tokio::time::Instant;
 use super::opening::start_opening;
 use super::{Client, detached};
 use crate::leader::mismatch;
+use crate::meta::room::with_recalled_room;
+use crate::mount::Mount;
 use crate::options::OpenMode;
 
 /// Up to this many dirty bytes are sent before a change of attributes: one request to a chain.
@@ -86,12 +88,13 @@ impl Client {
                 set,
                 commit: None,
             };
-            return self.entry(caller, op).await;
+            return with_recalled_room(|| self.entry(caller, op.clone())).await;
         };
         let _unpaused = mount.session.unpaused_for(&set).await;
         let deferred = {
             let mut inner = file.inner.lock();
-            let deferred = inner.defer(&set, mount.session.file_clock.now(), mount.now_ms());
+            let deferred = mount.may_set_times(inner.attributes())
+                && inner.defer(&set, mount.session.file_clock.now(), mount.now_ms());
             deferred.then(|| inner.present_view())
         };
         if let Some(attributes) = deferred {
@@ -100,6 +103,9 @@ impl Client {
         }
         let mount = Arc::clone(mount);
         detached(async move {
+            if Mount::changes_quotas(&file, &set) {
+                return mount.change_owner(&file, (caller, set), deadline).await;
+            }
             // Dirty data is sent soon anyway. A small amount is sent before this command, so that
             // the command can report the new length too. A large amount would delay the command,
             // and so would any amount if the file is held and the command costs no round trip.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::keys::KeyClaim;
 use dfs_common::wire::lease::LEASE_MS;
 use dfs_common::{ErrorCode, FileHandleId, Reason, Result};
 use tokio::time::Instant;
@@ -38,7 +39,38 @@ impl Drop for Leaving {
     }
 }
 
+/// Well below the time that the earlier program gives a rehearsal.
+const KEYS_PATIENCE: Duration = Duration::from_secs(8);
+
 impl Client {
+    /// Tries on a session of its own what [`Client::resume`] needs of the cluster, and closes it.
+    #[doc(hidden)]
+    pub async fn rehearse(self) -> Result<()> {
+        let (session, deadline) = (&self.mount().session, self.mount().deadline());
+        let released = session.release_earlier_holds(&session.state(), deadline).await;
+        released.and(self.check_key_service().await).and(self.close().await)
+    }
+
+    /// Checks that the next program can get keys. None is passed on.
+    #[doc(hidden)]
+    pub async fn check_key_service(&self) -> Result<()> {
+        let (session, deadline) = (&self.mount().session, Instant::now() + KEYS_PATIENCE);
+        let mut claims = session.keys.claims();
+        claims.dedup_by_key(|claim| claim.volume);
+        if claims.is_empty() {
+            session.keys.note_volume(&self.attributes(session.root()).await?);
+            claims.push(session.keys.claim(session.id(), session.root()));
+        }
+        for claim in claims {
+            let claim = KeyClaim {
+                session: session.id(),
+                ..claim
+            };
+            session.keys.check_served(claim, deadline).await?;
+        }
+        Ok(())
+    }
+
     /// Does what takes long while programs still work. The next program could not tell the kernel
     /// to drop answers of this one, so this waits until they have expired.
     #[doc(hidden)]
@@ -130,6 +162,9 @@ fn state_of(mount: &Mount) -> Handover {
         last_program: mount.programs.lock().last(),
         last_wait: mount.locks.waits.lock().number().0,
         files: files.into_values().collect(),
+        has_refusal: mount.session.has_unreported(),
+        last_loss: mount.session.losses.last(),
+        keys: mount.session.keys.claims(),
     }
 }
 

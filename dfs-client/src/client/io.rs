@@ -124,7 +124,7 @@ impl Client {
     ///
     /// # Errors
     /// [`NoSpace`](dfs_common::ErrorCode::NoSpace) if the cluster has less free space than that
-    /// now. No space is reserved for the file.
+    /// now, and `QuotaExceeded` at a limit. No space is reserved for the file.
     pub async fn allocate(
         &self,
         caller: Caller,
@@ -135,12 +135,16 @@ impl Client {
         let handle = self.handle(handle).await?;
         let mount = Arc::clone(self.mount());
         let file = Arc::clone(&handle.file);
-        let free_bytes = self.stat_fs(file.inode).await?.free_bytes;
+        let mut free_bytes = self.stat_fs(file.inode).await?.free_bytes;
         // Other mounts may have truncated the file since this mount last knew its length.
         if !mount.knows_end(&file) {
             mount.refresh(&file, mount.deadline()).await?;
         }
         let length = file.inner.lock().length();
+        if check_room((offset, bytes), length, free_bytes).is_err_and(|it| it.code == dfs_common::ErrorCode::NoSpace) {
+            mount.await_room(&file, offset + bytes).await?;
+            free_bytes = self.stat_fs(file.inode).await?.free_bytes;
+        }
         let end = check_room((offset, bytes), length, free_bytes)?;
         if end > file.layout.max_length_bytes() {
             return Err(too_big(&file, end));

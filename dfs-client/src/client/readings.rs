@@ -26,6 +26,7 @@ fn read(mount: &Mount, readings: &mut Readings) {
         .saturating_sub(mount.dirty_room.available_permits());
     let open = mount.files.lock().open.len();
     readings.set(Reading::HasSession, f64::from(u8::from(mount.session.is_leased())));
+    readings.set(Reading::LostChanges, mount.session.losses.count() as f64);
     readings.set(Reading::OpenFiles, open as f64);
     readings.set(Reading::BufferedBytes, buffered as f64);
 }

@@ -15,7 +15,7 @@ use crate::programs::Programs;
 const TOGETHER: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
-#[error("a write or a change of the file failed before the mount's program was replaced")]
+#[error("a write or a change failed before the mount's program was replaced")]
 struct FailedBefore;
 
 impl Reason for FailedBefore {
@@ -30,6 +30,12 @@ impl Client {
     pub(crate) fn take_over(mount: &Mount, handover: &Handover) {
         mount.chunks.continue_at(handover.next_mutation);
         mount.session.keys.continue_at(handover.next_data);
+        if let Some(loss) = handover.last_loss {
+            mount.session.losses.inherit(loss);
+        }
+        if handover.has_refusal {
+            mount.session.inherit_refusal(&FailedBefore.into());
+        }
         mount.files.lock().next_handle = handover.next_handle;
         mount.locks.waits.lock().continue_after(handover.last_wait);
         let mut programs = Programs::after(handover.last_program);

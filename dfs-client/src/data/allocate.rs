@@ -25,6 +25,14 @@ pub enum Allocation {
 }
 
 impl Mount {
+    /// Fails if a limit keeps the file from this length, even after removed files have gone.
+    pub(crate) async fn await_room(&self, file: &FileState, length: u64) -> Result<()> {
+        match Box::pin(self.draw(file, (Some(length), 0), self.deadline())).await {
+            Err(full) if full.code == ErrorCode::QuotaExceeded => Err(full),
+            _ => Ok(()),
+        }
+    }
+
     /// Makes the file at least this long. The new part reads as zeros.
     pub(crate) fn grow_to<'a>(
         self: &'a Arc<Self>,

@@ -203,6 +203,14 @@ impl Mount {
             Ok(_) => Ok(sent.succeeded(&mut inner, began_ms, None, mtime)),
             Err(error) => {
                 sent.failed(&mut inner, began_ms, &error);
+                // With `set`, perhaps only that is forbidden.
+                if error.code.is_forbidden() && set.is_none() {
+                    let lost = error
+                        .clone()
+                        .context(format!("inode {}: its last writes are not recorded", file.inode));
+                    self.session.losses.note(&lost);
+                    inner.lose_commit(lost);
+                }
                 Err(error)
             }
         }
@@ -222,6 +230,11 @@ impl Mount {
             let expired = self.check_session(file).is_err();
             let mut inner = file.inner.lock();
             if inner.is_closed() && inner.dirty().is_empty() && (expired || inner.growing().is_none()) {
+                if !inner.is_committed() {
+                    self.session
+                        .losses
+                        .note(&error.context(format_args!("the length of inode {}", file.inode)));
+                }
                 inner.abandon_commit();
             }
         }
@@ -272,6 +285,9 @@ impl Mount {
     /// Periodic work: sends old slabs and old pending commits, and drops the state of files that
     /// are no longer open.
     pub(crate) fn tend(self: &Arc<Self>) {
+        if self.session.lockout().is_some() {
+            return;
+        }
         let now_ms = self.now_ms();
         self.sync_old();
         for file in self.busy_files() {
@@ -321,6 +337,27 @@ impl Buffers for Mount {
     fn give_up_locks(self: &Arc<Self>, session: SessionId, inode: InodeId) {
         let mount = Arc::clone(self);
         dfs_tasks::spawn(async move { mount.return_locks(session, inode).await });
+    }
+
+    fn give_up_room(self: &Arc<Self>, volume: VolumeId) {
+        let mount = Arc::clone(self);
+        dfs_tasks::spawn(async move { mount.yield_room(volume).await });
+    }
+
+    async fn flush_files(self: &Arc<Self>, files: &[InodeId], deadline: Instant) {
+        let flush = |file: Arc<FileState>| {
+            let mount = Arc::clone(self);
+            // The file's own fsync and close report an error.
+            dfs_tasks::spawn(async move { drop(mount.flush(&file, mount.deadline()).await) })
+        };
+        let flushes: Vec<_> = files
+            .iter()
+            .filter_map(|&inode| self.open_file(inode))
+            .map(flush)
+            .collect();
+        for flush in flushes {
+            let _ = tokio::time::timeout_at(deadline, flush).await;
+        }
     }
 
     fn written(&self) -> Vec<InodeId> {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::units::GROWTH_BYTES;
+use dfs_common::wire::lease::{ROOM_PATIENCE, ROOM_PAUSE};
 use dfs_common::wire::meta::AllowanceRequest;
 use dfs_common::{ErrorCode, InodeId, Owner, Result, VolumeId};
 use dfs_file::pending::CommitReason;
@@ -30,11 +31,8 @@ const IN_ADVANCE_BYTES: u64 = 64 << 20;
 /// The least that a mount keeps of an allowance while it writes to the volume.
 const SMALL_BYTES: u64 = 1 << 20;
 
-/// A write to a full volume waits this long. Other mounts return what they do not need, removed
-/// files go, and the group may have counted a length whose report this mount has not seen answered.
-const PATIENCE: Duration = Duration::from_secs(3);
-
-const PAUSE: Duration = Duration::from_millis(100);
+/// A mount that goes on writing to a full volume returns its allowance at most this often.
+const YIELD_EVERY: Duration = Duration::from_millis(250);
 
 /// Room for one write. It counts until this is dropped; by then the file has grown.
 pub(super) struct Drawn<'a>(Option<&'a FileState>);
@@ -66,17 +64,29 @@ impl Mount {
     pub(super) async fn draw<'a>(
         &self,
         file: &'a FileState,
+        write: (Option<u64>, u64),
+        deadline: Instant,
+    ) -> Result<Drawn<'a>> {
+        self.draw_by(file, write, deadline.min(Instant::now() + ROOM_PATIENCE), deadline)
+            .await
+    }
+
+    /// Until `patience`, it waits for mounts to return what they do not need, and for removed files
+    /// to go.
+    pub(super) async fn draw_by<'a>(
+        &self,
+        file: &'a FileState,
         (offset, bytes): (Option<u64>, u64),
+        patience: Instant,
         deadline: Instant,
     ) -> Result<Drawn<'a>> {
         if file.volume == VolumeId::DEFAULT {
             return Ok(Drawn(None));
         }
-        let patience = deadline.min(Instant::now() + PATIENCE);
         loop {
             let of = (file.volume, file.inner.lock().owner());
             let allowance = Arc::clone(self.allowances.0.lock().entry(of).or_default());
-            if let Some(drawn) = self.try_draw(&allowance, file, (offset, bytes))? {
+            if let Some(drawn) = self.try_draw((&allowance, of.1), file, (offset, bytes))? {
                 return Ok(drawn);
             }
             let late = || {
@@ -86,7 +96,7 @@ impl Mount {
                 )
             };
             let turn = timeout(deadline, allowance.asking.lock(), late).await?;
-            if let Some(drawn) = self.try_draw(&allowance, file, (offset, bytes))? {
+            if let Some(drawn) = self.try_draw((&allowance, of.1), file, (offset, bytes))? {
                 return Ok(drawn);
             }
             let needed = {
@@ -100,10 +110,16 @@ impl Mount {
             drop(turn);
             match asked {
                 Err(full) if full.code == ErrorCode::QuotaExceeded && Instant::now() < patience => {
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(ROOM_PAUSE).await;
                 }
                 // Another mount has changed the file's owner.
-                Ok(left) if left < needed => self.refresh(file, deadline).await?,
+                Ok(left) if left < needed => {
+                    self.refresh(file, deadline).await?;
+                    // It was restored from the trash into another volume.
+                    if file.inner.lock().attributes().volume != file.volume {
+                        return Err(ErrorCode::StaleInode.into());
+                    }
+                }
                 done => drop(done?),
             }
         }
@@ -149,7 +165,7 @@ impl Mount {
 
     fn try_draw<'a>(
         &self,
-        allowance: &Allowance,
+        (allowance, owner): (&Allowance, Owner),
         file: &'a FileState,
         (offset, bytes): (Option<u64>, u64),
     ) -> Result<Option<Drawn<'a>>> {
@@ -157,6 +173,9 @@ impl Mount {
         let end = inner.end_of(offset, bytes);
         if end > file.layout.max_length_bytes() {
             return Err(Reason::TooLong { inode: file.inode, end }.into());
+        }
+        if inner.owner() != owner {
+            return Ok(None);
         }
         let growing = end.saturating_sub(inner.drawn_to());
         if growing > 0 {
@@ -167,7 +186,7 @@ impl Mount {
             state.left -= growing;
             state.drawn = state.drawn.saturating_add(growing);
         }
-        inner.draws_mut().begin(end);
+        inner.draws_mut().begin(owner, end);
         drop(inner);
         Ok(Some(Drawn(Some(file))))
     }
@@ -225,6 +244,22 @@ impl Mount {
                 }
             }
         })
+    }
+
+    /// Returns all that files have not drawn in a volume, because somebody has found it full.
+    pub(super) async fn yield_room(&self, volume: VolumeId) {
+        let mut known = self.allowances.0.lock().clone();
+        known.retain(|of, _| of.0 == volume);
+        for (of, allowance) in known {
+            let State { granted, yielded, .. } = *allowance.state.lock();
+            if granted > 0
+                && yielded.is_none_or(|at| at.elapsed() >= YIELD_EVERY)
+                && let Ok(_turn) = allowance.asking.try_lock()
+            {
+                allowance.state.lock().yielded = Some(Instant::now());
+                let _ = self.ask_for_room(&allowance, (of, None), (0, 0), self.deadline()).await;
+            }
+        }
     }
 
     /// Returns most of the allowances that this mount does not use, since others may need them. To

@@ -247,7 +247,9 @@ impl Mount {
             if error.code != ErrorCode::UnsyncedLost {
                 return Err(error);
             }
-            tracing::warn!(inode = file.inode.0, "{error}");
+            self.session
+                .losses
+                .note(&error.clone().context(format_args!("inode {}", file.inode)));
             // Every handle reports it once, like a late write error.
             file.inner.lock().lose_unsynced(chain, error);
             // A refused sync makes nothing durable, and some of the unsynced data may have been

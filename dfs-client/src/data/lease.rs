@@ -89,7 +89,7 @@ impl Mount {
         loop {
             let until = last.min(Instant::now() + PATIENCE);
             let error = match self.lease_by(file, until, last).await {
-                Err(error) if !matches!(error.code, ErrorCode::SessionExpired | ErrorCode::ReadOnly) => error,
+                Err(error) if !is_final(&error) => error,
                 outcome => return outcome,
             };
             if !self.session.note_leader_away() {
@@ -181,7 +181,7 @@ impl Mount {
                 _turn = file.lease_turn.lock() => match self.regain(file, granted(), self.deadline()).await {
                     Ok(_) if file.inner.lock().is_overtaken(slab) => return Err(overtaken(file)),
                     Ok(_) => return Ok(()),
-                    Err(error) if !self.session.is_leased() => return Err(error),
+                    Err(error) if is_final(&error) || !self.session.is_leased() => return Err(error),
                     Err(error) => error,
                 },
                 // The task that has the turn may be waiting for this slab.
@@ -253,7 +253,7 @@ impl Mount {
                 return;
             };
             let error = overtaken(file);
-            tracing::error!(inode = file.inode.0, "{error}");
+            self.session.losses.note(&error);
             inner.lose(error);
             dropped
         };
@@ -373,6 +373,22 @@ impl Mount {
         }
     }
 
+    /// Writes back what is buffered, and makes the next write ask the group again. The caller must
+    /// keep writes away.
+    pub(crate) async fn end_write_right(self: &Arc<Self>, file: &Arc<FileState>) {
+        // The file's own fsync and close report an error.
+        let _ = self.flush(file, self.deadline()).await;
+        let _turn = self.turn_to_return(file, Instant::now() + RETURN).await;
+        let is_sent = file.inner.lock().is_quiet();
+        let (run, returned) = self.session.start_returns(|inode| inode != file.inode || !is_sent);
+        if !returned.is_empty() {
+            self.session.report_opens(&[file.inode]).await;
+            self.session
+                .return_write_leases(run, returned, Instant::now() + RETURN)
+                .await;
+        }
+    }
+
     /// Returns the leases on files that nobody has open, so that others need not wait for them.
     pub(crate) fn return_idle_leases(self: &Arc<Self>) {
         let open = || -> BTreeSet<InodeId> { self.files.lock().open.keys().copied().collect() };
@@ -398,6 +414,11 @@ impl Mount {
             mount.session.return_write_leases(run, idle, deadline).await;
         });
     }
+}
+
+/// Whether no wait would bring the lease.
+fn is_final(error: &Error) -> bool {
+    error.code.is_forbidden() || error.code.is_lockout() || error.code == ErrorCode::SessionExpired
 }
 
 fn file_use(grant: &WriteGrant, inode: InodeId) -> FileUse {

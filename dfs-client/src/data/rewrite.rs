@@ -147,7 +147,7 @@ impl Mount {
                         self.refresh(file, deadline).await?;
                     }
                     Err(error) if error.code == ErrorCode::UnsyncedLost => {
-                        tracing::error!(inode = file.inode.0, "{error}");
+                        self.session.losses.note(&error);
                         file.inner.lock().lose_kept(&numbers, error);
                     }
                     Err(error) => return Err(error),

@@ -83,6 +83,15 @@ impl Mount {
                 cut,
                 mtime: self.session.file_clock.now(),
             };
+            // The group takes it from the allowance, and counts all that the clone keeps.
+            let kept_bytes = source.layers().kept_bytes().max(source.inner.lock().length());
+            let end = if target.layers().kept_bytes() < kept_bytes {
+                kept_bytes
+            } else {
+                0
+            };
+            // Without room the caller copies, and that waits for more.
+            let _drawn = self.draw_by(target, (Some(end), 0), Instant::now(), deadline).await?;
             let appended = self
                 .between_callbacks(target, deadline, self.append_base(caller, target, share, deadline))
                 .await;

@@ -64,7 +64,7 @@ enum Put {
     Shared,
     /// The lease on the file is over.
     Uncovered,
-    /// Others have truncated the file since room in its volume was drawn.
+    /// The file was truncated or has got another owner since room in its volume was drawn.
     Undrawn,
     /// The gap between the end of the file and the write must be checked first.
     Gap,
@@ -388,7 +388,7 @@ impl Mount {
                             "inode {}: {} written bytes from offset {offset} are lost",
                             file.inode, slab.size_bytes
                         ));
-                        tracing::error!(inode = file.inode.0, offset, "{error}");
+                        self.session.losses.note(&error);
                         inner.lose_slab(error);
                     }
                 }

@@ -21,9 +21,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use dfs_common::wire::byzantine::CHANGES_TOGETHER_MAX;
 use dfs_common::wire::hold::{HeldDirectory, ListGrant};
 use dfs_common::wire::lease::LEASE_MS;
-use dfs_common::wire::meta::{Premise, Reservation};
+use dfs_common::wire::meta::{Premise, Reservation, UNREPORTED_MAX};
 use dfs_common::wire::namespace::{
     Attributes, Caller, ListedName, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
 };
@@ -40,7 +41,7 @@ use super::refusals::{Refusals, ReportedUpTo};
 use super::requests::Requests;
 
 /// Changes that may wait to be reported. Callers with further changes wait for room.
-const MAX_QUEUED: usize = 512;
+const MAX_QUEUED: usize = UNREPORTED_MAX as usize - CHANGES_TOGETHER_MAX;
 
 /// New inode numbers are requested when no more than this are left.
 pub(super) const LOW_NUMBERS: u64 = 512;
@@ -86,6 +87,8 @@ struct Entry {
     op: NamespaceOp,
     foreseen: Foreseen,
     premise: Premise,
+    /// It may depend on a change that was refused, so it is not sent.
+    is_withheld: bool,
     session: SessionId,
     hold: HoldEpoch,
     /// See [`Terms::hold_lost`].
@@ -126,6 +129,8 @@ pub(super) struct Inner {
     /// The hold is about to be given up: from now on every growth of a file must be reported.
     pub(super) yielding: bool,
     pub(super) refusals: Refusals,
+    /// The creation of a file was refused, and the group has not been told to remove its chunks.
+    pub(super) has_stray_chunks: bool,
     /// Number of changes whose outcome at the group was not the one that this mount had shown.
     mispredictions: u64,
 }
@@ -429,14 +434,15 @@ impl Ahead {
     }
 
     /// See [`Refusals::stop`].
-    pub(super) fn stopped(&self, op: &NamespaceOp) -> Result<()> {
-        let replaces = matches!(
-            op,
-            NamespaceOp::Unlink { .. } | NamespaceOp::Rmdir { .. } | NamespaceOp::Rename { .. }
-        );
-        let mut inner = self.inner.lock();
-        let mut directories = op.parents().filter(|_| replaces);
-        directories.try_for_each(|directory| inner.refusals.stop(directory))
+    pub(super) fn stopped(&self, now_ms: u64, op: &NamespaceOp) -> Result<()> {
+        if !op.removes_names() {
+            return Ok(());
+        }
+        let refusals = &mut self.inner.lock().refusals;
+        let anywhere = refusals.stop_anywhere(now_ms);
+        op.parents()
+            .try_for_each(|directory| refusals.stop(directory))
+            .and(anywhere)
     }
 
     /// The newest refused change that no handle has reported.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dfs_common::wire::callback::Callback;
 use dfs_common::wire::lease::{LeaseRun, WriteRecall};
-use dfs_common::{InodeId, SessionId};
+use dfs_common::{InodeId, SessionId, VolumeId};
 use tokio::time::Instant;
 
 /// The files that this mount has open, with the writes that it has buffered.
@@ -15,6 +15,12 @@ pub(crate) trait Buffers: Send + Sync + 'static {
 
     /// Returns the delegation of a file's locks. Does not wait.
     fn give_up_locks(self: &Arc<Self>, session: SessionId, inode: InodeId);
+
+    /// Returns unused allowances. Does not wait.
+    fn give_up_room(self: &Arc<Self>, volume: VolumeId);
+
+    /// Sends and commits what is buffered of these files. That goes on after the deadline.
+    fn flush_files(self: &Arc<Self>, files: &[InodeId], deadline: Instant) -> impl Future<Output = ()> + Send;
 
     /// Files with writes that are not on the chains or not reported yet.
     fn written(&self) -> Vec<InodeId>;

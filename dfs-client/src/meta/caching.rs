@@ -204,7 +204,7 @@ impl Session {
             loop {
                 if let Err(error) = self.ask_for_recalls(&buffers).await {
                     tracing::debug!(%error, "the leases of this mount are not renewed");
-                    tokio::time::sleep(PAUSE).await;
+                    self.pause_until_admitted(PAUSE).await;
                 }
             }
         };
@@ -260,15 +260,21 @@ impl Session {
             renewal.leases_ms.filter(|_| heard == RunHeard::Same),
             renewal.holds_ms.filter(|_| holds.is_some() && recalls.renews_holds),
         );
+        let mut held_written = Vec::new();
         if let Some(epoch) = holds.filter(|_| !recalls.renews_holds) {
             self.ahead.stop(epoch, End::Recalled);
+            held_written = buffers.written();
+            held_written.retain(|&inode| self.is_of_user() && !self.may_write(inode));
         }
         self.begin_returns(buffers, session, &recalls);
         self.follow_pause(buffers, session, &recalls);
         // The next request tells the leader that these changes have arrived.
         let reported = async {
             if holds.is_some() && !recalls.renews_holds {
-                let _ = self.ahead.wait_reported(Instant::now() + REPORT_PATIENCE).await;
+                let until = Instant::now() + REPORT_PATIENCE;
+                // The user may be about to lose the permission to write them.
+                buffers.flush_files(&held_written, until).await;
+                let _ = self.ahead.wait_reported(until).await;
             }
         };
         if heard == RunHeard::Same {
@@ -306,6 +312,15 @@ impl Session {
     fn begin_returns<B: Buffers>(self: &Arc<Self>, buffers: &Arc<B>, session: SessionId, recalls: &Recalls) {
         for &recall in &recalls.write_leases {
             buffers.write_back(recalls.run, recall);
+        }
+        for volume in recalls
+            .inodes
+            .iter()
+            .copied()
+            .filter_map(dfs_common::wire::lease::recalled_room)
+        {
+            buffers.give_up_room(volume);
+            self.report_soon();
         }
         self.return_holds(buffers, &recalls.holds);
         for &inode in &recalls.locks {

@@ -168,6 +168,8 @@ pub(crate) struct Held {
     away: BTreeSet<InodeId>,
     /// The directory that each held directory is in.
     parents: BTreeMap<InodeId, InodeId>,
+    /// For a user: how many levels of directories were made here, down to each of them.
+    levels: BTreeMap<InodeId, usize>,
     /// The targets of symlinks that were created here.
     targets: BTreeMap<InodeId, Vec<u8>>,
     events: EventLog<Scope>,
@@ -217,6 +219,7 @@ impl Held {
         self.names_count = 0;
         self.away.clear();
         self.parents.clear();
+        self.levels.clear();
         self.targets.clear();
         self.filters.clear();
         self.lists.clear();
@@ -570,6 +573,7 @@ impl Held {
         self.names_only.remove(&inode);
         self.away.remove(&inode);
         self.parents.remove(&inode);
+        self.levels.remove(&inode);
         self.targets.remove(&inode);
         self.lists.remove(&inode);
         self.drop_names(inode);

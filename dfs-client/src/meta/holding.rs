@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::hold::Reserved;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
-use dfs_common::{Backoff, Hold, Result, SessionId};
+use dfs_common::{Backoff, ErrorCode, Hold, Result, SessionId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -216,6 +216,9 @@ async fn all_reported(session: &Session, id: SessionId) {
 }
 
 async fn reserve(session: &Session, id: SessionId) -> Result<Reserved> {
+    if session.ahead.inner.lock().has_stray_chunks {
+        abandon(session, id).await?;
+    }
     let request = MetaRequest::Reserve {
         session: id,
         known: session.ahead.known_end(),
@@ -226,6 +229,24 @@ async fn reserve(session: &Session, id: SessionId) -> Result<Reserved> {
         MetaResponse::Reserved(reserved) => Ok(*reserved),
         _ => Err(unexpected("a reservation")),
     }
+}
+
+async fn abandon(session: &Session, id: SessionId) -> Result<()> {
+    let request = MetaRequest::Abandon {
+        session: id,
+        end: session.ahead.known_end(),
+    };
+    let what = || "giving up inode numbers".to_owned();
+    match session
+        .leader
+        .ask(&request, Instant::now() + REPORT_DEADLINE, Duration::ZERO, &what)
+        .await
+    {
+        // A cluster of protocol 36 keeps the chunks.
+        Err(error) if error.code != ErrorCode::BadMessage => return Err(error),
+        _ => session.ahead.inner.lock().has_stray_chunks = false,
+    }
+    Ok(())
 }
 
 /// Reports what is queued, then ends the epoch. Returns only after the group has confirmed the end.
@@ -241,7 +262,7 @@ async fn give_up(session: &Session, hold: Hold) {
             Ok(_) => return,
             Err(error) => {
                 tracing::debug!(%error, "what this mount held is not given up yet");
-                tokio::time::sleep(PAUSE).await;
+                session.pause_until_admitted(PAUSE).await;
             }
         }
     }

@@ -7,6 +7,8 @@ use super::opens::MAX_OPEN_INODES;
 /// `what` is the change or the request that fails.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Reason {
+    #[error("it is not made, because a change before it was refused")]
+    Withheld,
     #[error(
         "the metadata group has not answered this mount for {silent_s} s, so session {session} may have ended and what it \
          had open may be gone"
@@ -48,7 +50,7 @@ impl dfs_common::Reason for Reason {
                 ErrorCode::SessionExpired
             }
             Self::Closing => ErrorCode::Cancelled,
-            Self::HoldOver(_) | Self::AlreadyWanted => ErrorCode::HoldLost,
+            Self::Withheld | Self::HoldOver(_) | Self::AlreadyWanted => ErrorCode::HoldLost,
             Self::TooManyOpen(_) => ErrorCode::Overloaded,
             Self::NotRenewed(_)
             | Self::NoLeases

@@ -21,6 +21,9 @@ use dfs_common::{Error, InodeId};
 /// applies to the whole mount.
 const MAX_INODES: usize = 1_024;
 
+/// How long removals fail after the first that has met a refusal.
+const STOPPED_MS: u64 = 3_000;
+
 /// The number up to which a handle has reported refusals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ReportedUpTo(u64);
@@ -55,6 +58,8 @@ pub(crate) struct Refusals {
     whole_mount: Option<Refused>,
     /// The newest number that a sync of the whole mount has reported.
     synced: u64,
+    /// The newest number that a removal anywhere has met, and until when removals fail.
+    stopped: (u64, u64),
 }
 
 impl Refusals {
@@ -138,6 +143,23 @@ impl Refusals {
             }
         }
         stopped
+    }
+
+    /// The same in any directory, after a refusal of which no program was told: `mv` removes the
+    /// originals of copies that it believes to be whole, and goes on after an error.
+    pub(crate) fn stop_anywhere(&mut self, now_ms: u64) -> Result<(), Error> {
+        if std::mem::replace(&mut self.stopped.0, self.count) < self.count {
+            self.stopped.1 = now_ms + STOPPED_MS;
+        }
+        if now_ms >= self.stopped.1 {
+            return Ok(());
+        }
+        self.newest_unreported(self.synced).map_or(Ok(()), Err)
+    }
+
+    /// Whether [`Self::unreported_since_sync`] would find one.
+    pub(crate) fn has_unreported(&self) -> bool {
+        self.newest_unreported(self.synced).is_some()
     }
 
     /// The newest refusal that no handle has reported, for the end of the mount.

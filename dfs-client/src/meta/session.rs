@@ -29,6 +29,7 @@ use tokio::time::Instant;
 use super::ahead::{Ahead, Batching};
 use super::gate::Pause;
 use super::leases::Leases;
+use super::losses::Losses;
 use super::opens::OpenSet;
 use super::reason::Reason;
 use super::refusals::ReportedUpTo;
@@ -59,10 +60,11 @@ pub(crate) struct Session {
     pub(super) ahead: Ahead,
     pub(crate) file_clock: FileClock,
     pub(crate) keys: Keys,
+    pub(crate) losses: Losses,
     own: Introduction,
     life: watch::Sender<Arc<Life>>,
     expired: Notify,
-    /// Why the group refuses this mount a session, if it does.
+    /// Why the group refuses this mount, if it does.
     refused: watch::Sender<Option<Error>>,
     pub(super) opens: Mutex<OpenSet>,
     /// Whether a report is under way, which lacks the inodes that are opened meanwhile.
@@ -136,6 +138,7 @@ impl Session {
             ahead: Ahead::new(&events, batching),
             file_clock,
             keys,
+            losses: Losses::default(),
             own,
             life: watch::Sender::new(life),
             expired: Notify::new(),
@@ -162,6 +165,10 @@ impl Session {
         self.own.is_user
     }
 
+    pub(crate) const fn has_token(&self) -> bool {
+        self.own.token.is_some()
+    }
+
     /// Where this mount begins: the root, or the directory of its token.
     pub(crate) fn root(&self) -> InodeId {
         self.life.borrow().root
@@ -180,6 +187,7 @@ impl Session {
     pub(crate) async fn leased(&self, deadline: Instant) -> Result<()> {
         let mut heard = self.heard.subscribe();
         while !self.is_leased() && !planted::is(Bug::LeaseUnheeded) {
+            self.lockout().map_or(Ok(()), Err)?;
             self.expired.notify_one();
             if tokio::time::timeout_at(deadline, heard.changed()).await.is_err() {
                 return Err(Reason::Silent {

@@ -28,4 +28,6 @@ pub(crate) struct State {
     pub(crate) drawn: u64,
     /// Whether the last request for more has got all that it wanted. `None`: there was none lately.
     pub(crate) is_ample: Option<bool>,
+    /// When it was last returned to a full volume.
+    pub(crate) yielded: Option<tokio::time::Instant>,
 }

@@ -8,6 +8,8 @@
 //! A write lease on a file is exclusive. Before anybody else reads or changes the file, its holder
 //! writes back what it has buffered, and returns the lease.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::callback::Callback;
@@ -15,7 +17,7 @@ use super::change::{ChangeAnswer, ChangeRequest};
 use super::namespace::{Attributes, NamespaceAnswer, NamespaceRead};
 use super::snapshots::PauseId;
 use crate::error::Error;
-use crate::id::{HoldEpoch, InodeId, SessionId};
+use crate::{HoldEpoch, InodeId, SessionId, VolumeId};
 
 /// A session relies on its leases for this long after it sent the last request for recalls that the
 /// leader answered.
@@ -193,3 +195,21 @@ pub enum LeasedAnswer {
         touched: Vec<InodeId>,
     },
 }
+
+/// Among recalled inodes, this says that the volume is full. Mounts return its allowances, and
+/// report their open files, so that removed ones can go. No inode has such a number, so a mount of
+/// protocol 36 ignores it.
+#[must_use]
+pub const fn recall_of_room(volume: VolumeId) -> InodeId {
+    InodeId(!(volume.0 as u64))
+}
+
+/// The reverse of [`recall_of_room`].
+#[must_use]
+pub fn recalled_room(inode: InodeId) -> Option<VolumeId> {
+    u32::try_from(!inode.0).ok().map(VolumeId)
+}
+
+/// How long a call at a limit waits for recalled room, and how often it looks.
+pub const ROOM_PATIENCE: Duration = Duration::from_millis(750);
+pub const ROOM_PAUSE: Duration = Duration::from_millis(50);

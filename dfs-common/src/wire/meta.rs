@@ -227,6 +227,21 @@ pub enum MetaRequest {
     /// Between metadata servers in Byzantine mode: background work that the sender suggests.
     Chore(#[serde(with = "crate::codec::in_bulk")] Vec<u8>),
     Upgrade(super::upgrade::UpgradeRequest),
+    /// The last change that a mount had acknowledged and then lost. From protocol 37 on.
+    Lost {
+        ago_ms: u64,
+        what: String,
+    },
+    /// A creation was refused, so the rest of the reservation with this end may have chunks.
+    Abandon {
+        session: SessionId,
+        end: InodeId,
+    },
+    /// Storage nodes: which bytes of the chunk no cut after this epoch has touched.
+    Uncut {
+        chunk: ChunkId,
+        known: crate::CutEpoch,
+    },
 }
 
 /// Programs that a session runs from one file: since the start with this number, or until the end
@@ -355,6 +370,7 @@ pub enum MetaResponse {
     Transaction(super::transaction::TransactionAnswer),
     Gateway(super::gateway::GatewayAnswer),
     Upgrade(super::upgrade::UpgradeStatus),
+    Uncut(crate::Uncut),
 }
 
 impl MetaResponse {
@@ -380,6 +396,9 @@ pub const HEARTBEAT_MS: u64 = 100;
 /// Number of inode numbers in one reservation. Those that a session does not use are lost, which is
 /// harmless with 2^64 of them.
 pub const RESERVED_INODES: u64 = 4_096;
+
+/// The most changes that a mount has made and the group has not answered.
+pub const UNREPORTED_MAX: u64 = 768;
 
 /// Most changes in one [`MetaRequest::Changes`].
 pub const MAX_CHANGES_TOGETHER: usize = 64;

@@ -19,6 +19,7 @@ impl Handlers {
         HandlersState {
             next_directory,
             directories,
+            directory_attributes: self.answers.directories.last_attributes(),
             with_set_id,
             appending,
             wal_indexes: self.answers.wal.all(),
@@ -30,6 +31,7 @@ impl Handlers {
     pub(crate) fn restore(&self, handover: &Handover) {
         let (answers, state) = (&self.answers, &handover.handlers);
         let directories = &answers.directories;
+        state.directory_attributes.iter().for_each(|it| directories.note(it));
         directories.restore(&self.client, state.next_directory, &state.directories);
         answers.privileged.restore(&state.with_set_id, &state.appending);
         answers.wal.restore(&state.wal_indexes);

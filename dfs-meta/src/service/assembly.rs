@@ -33,6 +33,7 @@ use super::tasks::health::WatchHealth;
 use super::tasks::nodes::{Grow, Retire};
 use super::tasks::purge::Purge;
 use super::tasks::snapshots::Snapshots;
+use super::tasks::sweep::Sweep;
 use super::tasks::trash::EmptyTrash;
 
 /// The parts from which [`assemble`] builds the service.
@@ -68,6 +69,9 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         usage: usage_seen,
         routes: parts.routes,
         purges: Mutex::default(),
+        key_announced: Mutex::default(),
+        purge_now: tokio::sync::Notify::new(),
+        losses: Mutex::default(),
         outvoted: Mutex::default(),
         credentials: parts.credentials,
         caching: Caching::new(),
@@ -100,6 +104,7 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
     tasks::spawn(tasks, Expire, &shared, shutdown);
     tasks::spawn(tasks, Access, &shared, shutdown);
     tasks::spawn(tasks, Purge, &shared, shutdown);
+    tasks::spawn(tasks, Sweep, &shared, shutdown);
     tasks::spawn(tasks, EmptyTrash, &shared, shutdown);
     tasks::spawn(tasks, Snapshots::default(), &shared, shutdown);
     tasks::spawn(tasks, Refusals, &shared, shutdown);

@@ -26,6 +26,7 @@ pub(super) enum Chore {
     /// The unused claims that a search finds after this one.
     ReleaseBases(Option<(BaseId, InodeId)>, Vec<(BaseId, InodeId)>),
     Ban(Ban),
+    Sweep(dfs_namespace::Abandoned),
 }
 
 impl Shared {

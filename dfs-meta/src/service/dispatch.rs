@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::ErrorCode::BadMessage;
 use dfs_common::wire::audit::AuditRequest;
 
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
@@ -128,7 +129,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Recalls(question) => standby::recalls(shared, peer, question, time).await,
         MetaRequest::WriteLease(request) => shared.write_lease(request, time).await.map(MetaResponse::WriteLease),
         MetaRequest::CallBack(request) => shared.call_back(request, time).await.map(MetaResponse::CalledBack),
-        MetaRequest::CallbackDone(done) => shared.callback_done(&done).map(|()| MetaResponse::Administered),
+        MetaRequest::CallbackDone(done) => administered(shared.callback_done(&done)),
         MetaRequest::Leases { top, path } => shared.leases_at(top, &path).map(MetaResponse::Leases),
         MetaRequest::Volumes => volumes::list(shared).await,
         MetaRequest::Quotas { volume, after } => volumes::quotas(shared, volume, after).await,
@@ -171,21 +172,24 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
             events::read(shared, (peer, token.as_deref()), query, (wait(wait_ms), time)).await
         }
         MetaRequest::Chore(bytes) => super::tasks::seconding::answer(shared, &bytes),
+        MetaRequest::Abandon { session, end } => holds::abandon(shared, session, end, time).await,
+        MetaRequest::Uncut { chunk, known } => chains::uncut(shared, chunk, known).await,
+        MetaRequest::Lost { ago_ms, what } => Ok(super::cluster::losses::note(shared, peer, ago_ms, &what)),
         MetaRequest::Outvoted(what) => chains::outvoted(shared, peer, what),
         MetaRequest::Upgrade(request) => super::cluster::upgrade::answer(shared, peer, request).await,
         MetaRequest::Feeds => events::feeds(shared).await,
         MetaRequest::Transaction(request) => super::files::transactions::answer(shared, request, time).await,
         MetaRequest::Gateway(request) => super::access::gateways::answer(shared, request).await,
         MetaRequest::Snapshots(query) => snapshots::answer(shared, query).await,
-        MetaRequest::Paused(paused) => shared
-            .leases(|table, _| table.note_paused(paused))
-            .map(|()| MetaResponse::Administered),
+        MetaRequest::Paused(paused) => administered(shared.leases(|table, _| table.note_paused(paused))),
         MetaRequest::Usage { unread, token } => events::usage(shared, (peer, token.as_deref()), unread).await,
         // Every server answers these, whether it leads or not; see `answer`.
-        MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => {
-            Err(ErrorCode::BadMessage.into())
-        }
+        MetaRequest::Damage | MetaRequest::Consensus { .. } | MetaRequest::Observe(_) => Err(BadMessage.into()),
     }
+}
+
+fn administered(done: Result<()>) -> Result<MetaResponse> {
+    done.map(|()| MetaResponse::Administered)
 }
 
 /// Answers when the table is newer than `known`, when `wait` is over, or when this server no longer

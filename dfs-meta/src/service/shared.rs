@@ -116,6 +116,12 @@ pub(super) struct Shared {
     /// `None`: Raft orders the commands.
     pub(super) byzantine: Option<Arc<Byzantine>>,
     pub(super) purges: Mutex<super::purges::Purges>,
+    /// The last revision of the keys that a key server has waited for, and since when.
+    pub(super) key_announced: Mutex<(dfs_common::KeyRevision, u64)>,
+    /// Somebody waits for the room of removed files.
+    pub(super) purge_now: tokio::sync::Notify,
+    /// What mounts have reported as lost, and until when it is shown.
+    pub(super) losses: Mutex<BTreeMap<NodeName, (u64, String)>>,
     /// The last report about each storage node that a reader has outvoted.
     pub(super) outvoted: Mutex<BTreeMap<StorageId, OutvotedReport>>,
 }

@@ -52,6 +52,7 @@ pub(super) struct SoloEngine {
     /// The next command is applied when this is notified, and nobody gets its outcome. Later ones
     /// wait for it.
     pub(super) late: Mutex<Option<Arc<Notify>>>,
+    lacks_room: AtomicBool,
     commit_time: Duration,
     index: Arc<Mutex<u64>>,
     /// Held by a command until it is applied.
@@ -118,6 +119,10 @@ impl Consensus for SoloEngine {
         }
     }
 
+    fn lacks_room(&self) -> bool {
+        self.lacks_room.load(Ordering::Relaxed)
+    }
+
     async fn shutdown(&self) {}
 }
 
@@ -175,7 +180,9 @@ impl SoloService {
     }
 
     pub(super) fn with(setup: Setup) -> Result<Self> {
-        let clock = Arc::new(Clock::simulated(tokio::time::Instant::now()));
+        let clock = Clock::simulated(tokio::time::Instant::now());
+        let date = clock.command_time();
+        let clock = Arc::new(clock.started_at(date));
         let state = Arc::new(Applied::open(
             Arc::new(MemoryStore::default()),
             PlainHash,
@@ -193,6 +200,7 @@ impl SoloService {
             leadership: watch::Sender::new(leading(1)),
             confirmed: AtomicBool::new(true),
             late: Mutex::default(),
+            lacks_room: AtomicBool::new(false),
             commit_time: setup.commit_time,
             index: Arc::default(),
             turn: Arc::default(),
@@ -240,6 +248,11 @@ impl SoloService {
     #[must_use]
     pub fn state(&self) -> &Arc<State<Arc<dyn Store>>> {
         &self.shared.state
+    }
+
+    /// From now on the server finds its disk nearly full.
+    pub fn fill_disk(&self) {
+        self.engine.lacks_room.store(true, Ordering::Relaxed);
     }
 
     /// Ends the term. What the leader has in memory is lost.

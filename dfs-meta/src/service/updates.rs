@@ -66,7 +66,10 @@ pub(super) fn answer(
             } => conflicts::resolution((inode, conflict), how, person)?,
             Update::PauseResyncs(paused) => CommandKind::PauseResyncs(paused),
             Update::SetWriteFloor(level) => CommandKind::SetWriteFloor(level),
-            Update::Mute { code, seconds } => CommandKind::Health(HealthCommand::Mute { code, seconds }),
+            Update::Mute { code, seconds } => {
+                super::cluster::losses::check_known(shared, code)?;
+                CommandKind::Health(HealthCommand::Mute { code, seconds })
+            }
             Update::SetAudit(settings) => CommandKind::SetAudit(settings),
             // It comes every second from each feed, so it is not logged.
             Update::ChangeFeed(change) => {

@@ -77,6 +77,7 @@ impl Service for Requests {
             | MetaRequest::Leased(LeasedRequest::Change(_))
             | MetaRequest::Hold(_)
             | MetaRequest::Reserve { .. }
+            | MetaRequest::Abandon { .. }
             | MetaRequest::AllowInodes(_) => (Class::Short, 1),
             // Here clients ask every server themselves. Their votes would count as a light client,
             // for whose sake a mount is delayed.
@@ -96,6 +97,7 @@ impl Service for Requests {
             | MetaRequest::Usage { .. }
             | MetaRequest::Snapshots(_)
             | MetaRequest::Report { .. }
+            | MetaRequest::Lost { .. }
             | MetaRequest::Transaction(_)
             | MetaRequest::Gateway(GatewayRequest::Identify(_))
             | MetaRequest::Consensus { .. } => (Class::Short, 0),

@@ -22,7 +22,7 @@ use dfs_common::wire::storage::{
 };
 use dfs_common::{
     ChainId, ChunkId, ChunkVersion, Epoch, Error, ErrorCode, Level, MAX_EARLIER_EPOCHS, Reason, RequestId, Result,
-    StorageId, VolumeId,
+    StorageId, Uncut, VolumeId,
 };
 
 use super::blocking::blocking;
@@ -72,6 +72,30 @@ impl Pass<'_> {
         Ok(())
     }
 
+    /// A cut after `ours` was read makes the write of an adopted block fail.
+    async fn findings(self, theirs: &ChunkState, ours: &ChunkState) -> Result<Findings> {
+        let compare = if self.node.network.notary.is_some() {
+            compare_unproven
+        } else {
+            compare
+        };
+        let found = compare(theirs, ours, &Uncut::default());
+        if found.both.is_empty()
+            || ours.memory.cut == dfs_common::CutEpoch::GONE
+            || theirs.vector().has(ours.memory.trimmed)
+        {
+            return Ok(found);
+        }
+        let (chunk, known) = (ours.chunk, theirs.memory.cut);
+        match self.meta(MetaRequest::Uncut { chunk, known }).await {
+            Ok(MetaResponse::Uncut(uncut)) => Ok(compare(theirs, ours, &uncut)),
+            Ok(response) => Err(unexpected(&response)),
+            // From a leader of protocol 36.
+            Err(error) if error.code == ErrorCode::BadMessage => Ok(found),
+            Err(error) => Err(error),
+        }
+    }
+
     async fn chunk(self, chunk: ChunkId) -> Result<()> {
         let Some(theirs) = self.their_state(chunk).await? else {
             tracing::error!(chain = %self.chain, %chunk, member = %self.member,
@@ -81,11 +105,7 @@ impl Pass<'_> {
         let Some(ours) = self.node.store.state(chunk) else {
             return Err(PassError::DamagedHere(chunk).into());
         };
-        let Findings { ahead, both } = if self.node.network.notary.is_some() {
-            compare_unproven(&theirs, &ours)
-        } else {
-            compare(&theirs, &ours)
-        };
+        let Findings { ahead, both } = self.findings(&theirs, &ours).await?;
         if ahead.is_empty() && both.is_empty() {
             return Ok(());
         }

@@ -122,19 +122,25 @@ fn conflict(cluster: &HostCluster, name: &str, wanted: impl Fn(&Value) -> bool) 
 
 #[test]
 fn a_head_that_was_cut_off_and_comes_back_loses_nothing() {
-    divergence(|_, _| {});
+    divergence(false, |_, _| {});
+}
+
+/// The other mount then begins a truncation epoch, which removes nothing.
+#[test]
+fn a_head_that_was_cut_off_with_its_writer_loses_nothing() {
+    divergence(true, |_, _| {});
 }
 
 #[test]
 fn a_head_that_was_cut_off_and_died_loses_nothing() {
-    divergence(|cluster, head| {
+    divergence(false, |cluster, head| {
         cluster.kill(head);
         cluster.start(head);
     });
 }
 
 /// `before_it_returns` is what else happens to the head before its links are restored.
-fn divergence(before_it_returns: impl FnOnce(&mut HostCluster, usize)) {
+fn divergence(is_writer_cut_off: bool, before_it_returns: impl FnOnce(&mut HostCluster, usize)) {
     let mut cluster = HostCluster::in_memory(2);
     let mounts = cluster.mount_points();
     let mut head = None;
@@ -197,6 +203,9 @@ fn divergence(before_it_returns: impl FnOnce(&mut HostCluster, usize)) {
         assert!(moved.elapsed() < HEALED_WITHIN, "{}", cluster.logs());
         thread::sleep(Duration::from_millis(50));
     }
+    if is_writer_cut_off {
+        cluster.cut_mount(0);
+    }
     for ((at, _), case) in files.iter().zip(&CASES) {
         let there = mounts[1].join(at.strip_prefix(&mounts[0]).unwrap());
         if case.conflicts {
@@ -211,6 +220,7 @@ fn divergence(before_it_returns: impl FnOnce(&mut HostCluster, usize)) {
             );
         }
     }
+    cluster.reconnect_mount(0);
     drop(files);
 
     before_it_returns(&mut cluster, head);

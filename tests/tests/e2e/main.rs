@@ -15,6 +15,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod acknowledged;
 mod acls;
 mod administration;
 mod appends;

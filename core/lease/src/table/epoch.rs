@@ -31,7 +31,8 @@ pub enum Restriction {
 }
 
 impl Restriction {
-    pub(super) fn concerns(&self, dependencies: &BTreeSet<InodeId>) -> bool {
+    #[must_use]
+    pub fn concerns(&self, dependencies: &BTreeSet<InodeId>) -> bool {
         match self {
             Self::Everywhere => true,
             Self::Of(inodes) => inodes.iter().any(|inode| dependencies.contains(inode)),
@@ -67,6 +68,10 @@ pub(super) struct Holds {
     pub(super) awaited: BTreeMap<InodeId, Awaited>,
     /// For a user: the directories above its holds, and those whose access lists govern them.
     pub(super) dependencies: BTreeSet<InodeId>,
+    /// By how many levels the user has moved directories down.
+    pub(super) sunk_levels: usize,
+    /// Links that it has reported since the disk is full.
+    pub(super) links_without_room: u64,
     /// The user has been allowed to change names in a directory.
     pub(super) is_writer: bool,
 }

@@ -226,13 +226,6 @@ impl LeaseTable {
         AGAIN_MS
     }
 
-    /// Whether [`LeaseTable::depend_on`] has accepted this directory, and so all above it.
-    #[must_use]
-    pub fn depends_on(&self, hold: Hold, directory: InodeId) -> bool {
-        self.unrecalled(hold)
-            .is_some_and(|holds| holds.dependencies.contains(&directory))
-    }
-
     /// To be called before a user gets holds whose permissions depend on these inodes. `false`: it
     /// must not get them.
     pub fn depend_on(&mut self, now_ms: u64, hold: Hold, inodes: BTreeSet<InodeId>) -> bool {
@@ -248,6 +241,32 @@ impl LeaseTable {
             holds.recall(now_ms);
         }
         holds.recalled.is_none()
+    }
+
+    /// The user makes these directories below its dependencies. It may return one, and keep holds
+    /// below it.
+    pub fn depend_on_new(&mut self, now_ms: u64, hold: Hold, directories: BTreeSet<InodeId>) {
+        if self
+            .unrecalled(hold)
+            .is_some_and(|holds| holds.begun == Some(Trust::User))
+        {
+            self.depend_on(now_ms, hold, directories);
+        }
+    }
+
+    /// Whether a mount may have made one more link before it learned that the disk is full.
+    pub fn admit_link(&mut self, session: SessionId) -> bool {
+        self.holds.get_mut(&session).is_some_and(|holds| {
+            holds.links_without_room += 1;
+            holds.is_writer && holds.links_without_room <= dfs_common::wire::meta::UNREPORTED_MAX
+        })
+    }
+
+    /// The session moves a directory down. Returns its holds, and their sum of such levels.
+    pub fn sink(&mut self, session: SessionId, levels: usize) -> Option<(Hold, usize)> {
+        let holds = self.holds.get_mut(&session)?;
+        holds.sunk_levels += levels;
+        holds.epoch.map(|epoch| (Hold { session, epoch }, holds.sunk_levels))
     }
 
     /// The user has got a hold in a directory in which it may create files.

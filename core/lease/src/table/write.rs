@@ -10,7 +10,7 @@ use dfs_common::{InodeId, SessionId};
 
 use crate::grant::{KEPT, ToWrite};
 
-use super::{Access, Claim, INODES_MAX, LeaseTable, ON_THEIR_WAY_MS, Recalled, Writer};
+use super::{Access, Claim, INODES_MAX, LeaseTable, ON_THEIR_WAY_MS, Recalled, Trust, Writer};
 
 impl LeaseTable {
     /// The inodes to which other sessions may have buffered writes.
@@ -22,6 +22,35 @@ impl LeaseTable {
         };
         let written = inodes.into_iter().filter(is_written);
         written.filter(|_| !planted::is(Bug::ReadPassesWriter)).collect()
+    }
+
+    /// Recalls the room in a full volume: allowances, and removed files that wait for reports.
+    /// Nobody waits for the mounts' confirmations. Returns whether they are asked.
+    pub fn recall_room(&mut self, now_ms: u64, volume: dfs_common::VolumeId) -> bool {
+        if !self.room.admit(now_ms, volume, self.sessions.len() as u64) {
+            return false;
+        }
+        for holder in self.sessions.values_mut() {
+            if holder.joined && now_ms < holder.over_ms() {
+                holder.recall(
+                    dfs_common::wire::lease::recall_of_room(volume),
+                    super::holder::RecallKind::Cache,
+                );
+            }
+        }
+        true
+    }
+
+    /// The files to which the mounts of users may have buffered writes.
+    pub fn written_by_users(&mut self) -> Vec<InodeId> {
+        let mut found = Vec::new();
+        self.written.retain(|&inode| {
+            let writer = self.inodes.get(&inode).and_then(|leased| leased.writer);
+            let trust = |writer: Writer| self.holds.get(&writer.session)?.begun;
+            found.extend(writer.filter(|&it| trust(it) != Some(Trust::Host)).map(|_| inode));
+            writer.is_some()
+        });
+        found
     }
 
     /// Whether this request belongs to the session's present run.
@@ -59,6 +88,10 @@ impl LeaseTable {
         if claim.inodes.iter().any(is_used) {
             return ToWrite::Later;
         }
+        if self.written.len() > 2 * INODES_MAX {
+            self.written.retain(|inode| self.inodes.contains_key(inode));
+        }
+        self.written.extend(&claim.inodes);
         self.last_grant.0 += 1;
         let writer = Writer {
             session: claim.by,
@@ -123,6 +156,7 @@ impl LeaseTable {
             let returned = (request.session, request.run.number, grant);
             let is_returned = |writer: &mut Writer| (writer.session, writer.run, writer.grant) == returned;
             if leased.writer.take_if(is_returned).is_some() {
+                self.written.remove(&inode);
                 self.forgotten += 1;
                 // Whoever had the lease has begun a new truncation epoch.
                 leased.unfenced_until_ms = 0;
@@ -169,6 +203,7 @@ impl LeaseTable {
         if !question.writing.iter().all(had) || self.inodes.len() + question.writing.len() > INODES_MAX {
             return;
         }
+        self.written.extend(&question.writing);
         holder.kept = true;
         holder.last_grant = question.last_grant;
         holder.leases += question.writing.len();

@@ -8,6 +8,7 @@
 //! `changes` and `reads` have the tables of what each operation needs.
 
 mod changes;
+pub(crate) mod depth;
 mod holds;
 pub(crate) mod predict;
 mod reads;
@@ -26,18 +27,16 @@ use self::view::View;
 use refusal::{Lack, Refusal};
 pub(crate) use view::{Stored, governing};
 
+pub(crate) use self::depth::DEPTH_MAX;
 use crate::acl::{ACCESS, Acl, CAPABILITY};
 use crate::name_hash::NameHash;
 use crate::obstacle::{OpError, OpResult};
+use crate::removed::Passage;
 use crate::rows::{Body, InodeRow, XattrRow};
 use crate::store::Rows;
 
 /// Bits that make a program run with another identity.
 pub(crate) const SET_ID: u32 = 0o6000;
-
-/// Maximum number of directories above an inode that are checked. Only hosts can use inodes that
-/// lie deeper.
-pub(crate) const DEPTH_MAX: usize = 1_024;
 
 /// Who gets a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +93,11 @@ impl<'a, V: View> Checker<'a, V> {
 
     /// What the permission bits allow, or the access control list of POSIX if there is one.
     fn posix(&self, inode: InodeId, row: &InodeRow) -> OpResult<Rights> {
-        let bits = match self.posix_list(inode, row)? {
+        self.posix_with(row, self.xattr(inode, row, ACCESS)?.as_ref())
+    }
+
+    fn posix_with(&self, row: &InodeRow, list: Option<&XattrRow>) -> OpResult<Rights> {
+        let bits = match list.map(|list| Acl::decode(&list.value)).transpose()? {
             _ if self.actor.is_root_for(row.uid) => 6 | u32::from(row.is_directory() || row.mode & 0o111 != 0),
             Some(list) if self.actor.is_many() => list.allows_any(
                 |uid| self.actor.is(uid),
@@ -122,9 +125,12 @@ impl<'a, V: View> Checker<'a, V> {
         })
     }
 
-    fn posix_list(&self, inode: InodeId, row: &InodeRow) -> OpResult<Option<Acl>> {
-        let found = self.xattr(inode, row, ACCESS)?;
-        Ok(found.map(|found| Acl::decode(&found.value)).transpose()?)
+    fn passage(&self, directory: InodeId) -> OpResult<Option<Passage>> {
+        let Some(row) = self.view.row(directory)? else {
+            return self.view.removed(directory);
+        };
+        let posix_list = self.xattr(directory, &row, ACCESS)?;
+        Ok(Some(Passage { row, posix_list }))
     }
 
     fn xattr(&self, inode: InodeId, row: &InodeRow, name: &[u8]) -> OpResult<Option<XattrRow>> {
@@ -157,11 +163,10 @@ impl<'a, V: View> Checker<'a, V> {
 
     /// The nearest directory above the inode that does not let the user through. Requests name
     /// inodes by their numbers, which are easy to guess, so the user must be able to reach them by
-    /// a path. The directories of a file that has had several names are not known: only its own
-    /// permissions protect it.
+    /// a path. A file that has had several names has no single path: only its own permissions
+    /// protect it.
     fn barrier(&self, inode: InodeId) -> OpResult<Option<InodeId>> {
-        let row = |inode| self.view.row(inode);
-        let Some(first) = row(inode)?.filter(|_| inode != InodeId::ROOT) else {
+        let Some(first) = self.view.row(inode)?.filter(|_| inode != InodeId::ROOT) else {
             return Ok(None);
         };
         let mut above = first.above();
@@ -169,12 +174,12 @@ impl<'a, V: View> Checker<'a, V> {
         for _ in 0..DEPTH_MAX {
             let Some(directory) = above else { return Ok(None) };
             self.climb();
-            let Some(row) = row(directory)? else {
-                // The directory was removed, so nobody knows whom it let through.
+            let Some(Passage { row, posix_list }) = self.passage(directory)? else {
+                // Nobody knows any more whom it let through.
                 return Ok((!self.owns(&first)).then_some(directory));
             };
             let is_granted = row.guard == passed || self.view.granted(&row, self.user)?.0.contains(Permissions::READ);
-            if !is_granted || !self.posix(directory, &row)?.execute {
+            if !is_granted || !self.posix_with(&row, posix_list.as_ref())?.execute {
                 return Ok(Some(directory));
             }
             passed = row.guard;
@@ -188,16 +193,21 @@ impl<'a, V: View> Checker<'a, V> {
         let Some(scope) = self.scope.filter(|scope| scope.directory != Scope::EVERYWHERE) else {
             return Ok(true);
         };
-        let mut at = Some(inode);
+        // One name there is enough. The paths of all names share the limit.
+        let mut paths = vec![inode];
         for _ in 0..DEPTH_MAX {
-            match at {
+            match paths.pop() {
                 Some(at) if at == scope.directory => return Ok(true),
-                Some(InodeId::ROOT) | None => return Ok(false),
-                Some(inode) => {
+                Some(InodeId::ROOT) => {}
+                Some(at) => {
                     self.climb();
-                    let row = self.view.row(inode)?;
-                    at = row.and_then(|row| row.above());
+                    match self.view.row(at)? {
+                        Some(row) if row.is_directory() => paths.extend(row.above()),
+                        Some(row) => paths.extend(row.home.directories()),
+                        None => paths.extend(self.view.removed(at)?.and_then(|it| it.row.above())),
+                    }
                 }
+                None => break,
             }
         }
         Ok(false)
@@ -206,6 +216,9 @@ impl<'a, V: View> Checker<'a, V> {
     /// Checks that the user can reach the inode by a path.
     fn reach(&self, inode: InodeId) -> OpResult<()> {
         if !self.is_in_scope(inode)? {
+            if self.view.row(inode)?.is_none() && self.view.has_protocol_37()? {
+                return Err(crate::refusal::Refusal::Gone(inode).into());
+            }
             return Err(self.denied("reach", inode, Lack::OutsideToken));
         }
         match self.barrier(inode)? {

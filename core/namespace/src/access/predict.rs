@@ -4,6 +4,7 @@
 use dfs_common::access::Reason;
 use dfs_common::actor::Actor;
 use dfs_common::clone::Backing;
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceOp, WrappedKey};
 use dfs_common::{ErrorCode, InodeId, LastCuts, Permissions, Rights, TrashId, User, ValidName, VersionVector};
@@ -103,7 +104,10 @@ impl View for Held<'_> {
 
 /// Whether the group will permit this change. `false` also if the mount knows too little.
 pub fn predict_permission(held: &dyn HeldInodes, actor: &Actor, op: &NamespaceOp) -> bool {
-    Checker::over(Held(held), actor).check_reachable(op).is_ok()
+    // Whether a token reaches a file with several names depends on where all of them are.
+    let may_leave_scope = actor.scope.is_some() && matches!(op, NamespaceOp::Link { .. });
+    (!may_leave_scope || planted::is(Bug::TokenLinksAlone))
+        && Checker::over(Held(held), actor).check_reachable(op).is_ok()
 }
 
 struct One<'a>(&'a Attributes, ListGrant);

@@ -5,6 +5,7 @@ use dfs_common::{AccessList, InodeId, Permissions, SessionId, TrashId, User, Val
 
 use crate::name_hash::NameHash;
 use crate::obstacle::OpResult;
+use crate::removed::{self, Passage};
 use crate::rows::{InodeRow, TrashRow, XattrRow};
 use crate::store::{self, Rows, StoreError, keys};
 use crate::transaction::{need_directory, need_inode, probe};
@@ -16,6 +17,15 @@ pub(crate) trait View {
 
     /// The inode as it is recorded, whoever holds it.
     fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>>;
+
+    fn has_protocol_37(&self) -> OpResult<bool> {
+        Ok(false)
+    }
+
+    /// A removed directory above a file that may still be open.
+    fn removed(&self, _directory: InodeId) -> OpResult<Option<Passage>> {
+        Ok(None)
+    }
 
     fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>>;
 
@@ -41,6 +51,14 @@ impl<R: Rows + ?Sized> View for Stored<'_, R> {
 
     fn row(&self, inode: InodeId) -> OpResult<Option<InodeRow>> {
         Ok(InodeRow::get(self.rows, inode)?)
+    }
+
+    fn has_protocol_37(&self) -> OpResult<bool> {
+        Ok(crate::release::has_protocol_37(self.rows)?)
+    }
+
+    fn removed(&self, directory: InodeId) -> OpResult<Option<Passage>> {
+        Ok(removed::get(self.rows, directory)?)
     }
 
     fn find(&self, parent: InodeId, name: &ValidName) -> OpResult<Option<InodeId>> {

@@ -84,7 +84,7 @@ pub(crate) fn create_unnamed<S: Rows + ?Sized>(
     let (inode, mut row) = new_row(tx, (parent, &directory), mode, body)?;
     row.nlink = 0;
     tx.counters.inodes -= 1;
-    tx.put_orphan(inode, Unnamed::NeverNamed)?;
+    tx.put_orphan(inode, &row, Unnamed::NeverNamed)?;
     let held = row.hold.is_some();
     let attributes = tx.put_and_show(inode, &row)?;
     Ok(NamespaceChange::Entry {

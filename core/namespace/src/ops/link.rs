@@ -7,10 +7,11 @@ use dfs_common::{ErrorCode, InodeId, ValidName};
 use crate::home::Home;
 use crate::obstacle::OpResult;
 use crate::refusal::Refusal;
+use crate::release::has_protocol_37;
 use crate::rows::{InodeRow, OrphanRow};
 use crate::store::{self, Rows, keys};
 use crate::transaction::{Transaction, get_inode};
-use crate::volumes;
+use crate::{removed, volumes};
 
 /// The checks are in the kernel's order: first the name, then the inode.
 pub(crate) fn link<S: Rows + ?Sized>(
@@ -31,6 +32,7 @@ pub(crate) fn link<S: Rows + ?Sized>(
         let orphan: Option<OrphanRow> = store::get(tx.rows, &keys::orphan(inode))?;
         orphan.filter(|orphan| orphan.linkable).ok_or_else(gone)?;
         tx.rows.delete(keys::orphan(inode));
+        removed::release(tx.rows, &row)?;
         tx.counters.orphans -= 1;
         tx.counters.inodes += 1;
     }
@@ -40,11 +42,13 @@ pub(crate) fn link<S: Rows + ?Sized>(
         Err(LinkRefusal::Privileged) => return Err(Refusal::PrivilegesOfOther(inode).into()),
         Err(LinkRefusal::TooManyNames) => return Err(Refusal::TooManyNames(inode).into()),
     }
-    row.home = if row.nlink == 0 {
-        tx.home(parent, slot)
+    if row.nlink == 0 {
+        row.home = tx.home(parent, slot);
+    } else if has_protocol_37(tx.rows)? {
+        row.home.add_name(parent);
     } else {
-        Home::Unknown
-    };
+        row.home = Home::Unknown;
+    }
     row.nlink += 1;
     row.touch_ctime(tx.now());
     tx.count_entries(&mut directory, 1)?;

@@ -116,7 +116,7 @@ fn move_over<S: Rows + ?Sized>(
     tx.put_inode(new_parent, &new_directory)?;
     tx.put_entry(new_parent, slot, (inode, moved.kind()), new_name)?;
 
-    record_move(tx, inode, &mut moved, (new_parent, slot))?;
+    record_move(tx, inode, &mut moved, parent, (new_parent, slot))?;
     let last = LastName {
         directory: new_parent,
         name: new_name,
@@ -154,8 +154,8 @@ fn exchange<S: Rows + ?Sized>(
 
     tx.put_entry(from.0, source.slot, (target.entry.inode, other.kind()), from.1)?;
     tx.put_entry(to.0, target.slot, (source.entry.inode, one.kind()), to.1)?;
-    record_move(tx, source.entry.inode, &mut one, (to.0, target.slot))?;
-    record_move(tx, target.entry.inode, &mut other, (from.0, source.slot))?;
+    record_move(tx, source.entry.inode, &mut one, from.0, (to.0, target.slot))?;
+    record_move(tx, target.entry.inode, &mut other, to.0, (from.0, source.slot))?;
     Ok(NamespaceChange::Renamed { replaced: None })
 }
 
@@ -164,13 +164,14 @@ fn record_move<S: Rows + ?Sized>(
     tx: &mut Transaction<'_, '_, S>,
     inode: InodeId,
     row: &mut InodeRow,
+    from: InodeId,
     (directory, slot): (InodeId, Slot),
 ) -> OpResult<()> {
     row.touch_ctime(tx.now());
     if let Body::Directory { parent, place, .. } = &mut row.body {
         (*parent, *place) = (directory, slot.0);
     }
-    row.home = row.home.moved(tx.home(directory, slot));
+    tx.move_home(row, from, (directory, slot))?;
     tx.put_inode(inode, row)
 }
 

@@ -54,6 +54,7 @@ pub(crate) fn restore<S: Rows + ?Sized>(
         // Its length may have to be found first.
         row = get_inode(tx.rows, tx.session(), inode)?.ok_or_else(gone)?;
         tx.counters.inodes += 1;
+        crate::removed::release(tx.rows, &row)?;
         if row.volume != directory.volume
             && let Body::Regular { key, .. } = &mut row.body
         {
@@ -81,7 +82,8 @@ pub(crate) fn restore<S: Rows + ?Sized>(
         check_room(parent, &directory)?;
         directory.nlink += 1;
     } else {
-        row.home = row.home.moved(tx.home(parent, slot));
+        let last = row.home.directories().next().unwrap_or(parent);
+        tx.move_home(&mut row, last, (parent, slot))?;
         tx.rows.delete(keys::trash(id));
         if inode != id.inode {
             keep_access_list(tx, &mut row, (id.inode, inode))?;

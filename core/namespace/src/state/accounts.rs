@@ -89,6 +89,9 @@ impl<S: Store> Applier<'_, S> {
     /// It never pauses: after a change of leader, nobody would release the remaining locks.
     fn end_session(&mut self, session: SessionId, ask: Ask) -> Result<(), StoreError> {
         self.rows.delete(keys::session(session));
+        if let Some(row) = store::get::<crate::rows::HoldRow, _>(&self.rows, &keys::hold(session))? {
+            crate::abandoned::note(&mut self.rows, row.first..row.end, ask.0)?;
+        }
         self.rows.delete(keys::hold(session));
         // An idle deletion would count as a step, and move the pauses in logs of earlier formats.
         if self.rows.get(&keys::released(session))?.is_some() {

@@ -199,6 +199,8 @@ impl<S: Store> Applier<'_, S> {
             CommandKind::FoundLength(found) => self.found_length(found, time),
             CommandKind::EmptyTrash(entries) => self.empty_trash(entries, ask),
             CommandKind::Purged { inodes } => self.purged(inodes, time),
+            CommandKind::Abandon { session, end } => self.abandon(*session, *end, time),
+            CommandKind::Swept(numbers) => Ok(self.swept(numbers)),
             CommandKind::Diverged(divergence) => self.diverged(divergence, time),
             CommandKind::Reconciled {
                 chunk,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dfs_common::planted::{self, Bug};
 use dfs_common::wire::meta::{ChangeRequest, MAX_CHANGES_IN_FLIGHT, Premise, Reservation, Shown};
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
-use dfs_common::{Error, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, SessionId, Timestamp};
+use dfs_common::{Error, ErrorCode, Hold, HoldEpoch, InodeId, RetryClass, SequenceNumber, SessionId, Timestamp};
 
 use super::applier::Applier;
 use super::refusal::Refusal;
@@ -14,6 +14,7 @@ use super::{events, tokens};
 use crate::command::Outcome;
 use crate::context::Context;
 use crate::obstacle::{Obstacle, OpError};
+use crate::release::has_protocol_37;
 use crate::rows::HoldRow;
 use crate::store::{self, Rows, Store, StoreError, keys};
 use crate::transaction::is_valid;
@@ -35,6 +36,8 @@ const CLOCK_TRUST: Duration = Duration::from_mins(1);
 pub(super) enum Condition<'a> {
     /// If it was made under a hold that has ended, this must be true.
     Premise(&'a Premise),
+    /// The same whatever became of the hold, because a change before it was refused.
+    AfterRefusal(&'a Premise),
     /// Its caller is checked against the inodes as they are now.
     Checked,
     /// The same in a log up to format 18, when nothing in a volume was held.
@@ -67,7 +70,7 @@ impl<S: Store> Applier<'_, S> {
         time: Timestamp,
     ) -> Result<Outcome, StoreError> {
         let mut answers: Vec<Answer> = Vec::new();
-        let mut has_lost = false;
+        let (mut has_lost, mut is_diverged) = (false, false);
         for (request, condition) in requests {
             if self.rows.must_pause() {
                 return Ok(Outcome::Paused);
@@ -75,12 +78,18 @@ impl<S: Store> Applier<'_, S> {
             // A program may have removed a file only because it had made the copy that was refused.
             let is_unsafe = request.op.removes_names() && has_lost;
             let condition = match condition {
+                Condition::Premise(_) if is_unsafe && is_diverged => Condition::AfterRefusal(&Premise::Hold),
                 Condition::Premise(_) if is_unsafe => Condition::Premise(&Premise::Hold),
+                Condition::Premise(premise @ Premise::Unchanged(_)) if is_diverged => Condition::AfterRefusal(premise),
                 other => other,
             };
             match self.change(request, condition, time)? {
                 Done::Answered(answer) => {
-                    has_lost |= answer.is_err() && !request.op.is_announcement();
+                    if let Some(error) = answer.as_ref().err().filter(|_| !request.op.is_announcement()) {
+                        has_lost = true;
+                        // Nothing depends on a change of a file that was removed and closed since.
+                        is_diverged |= error.code != ErrorCode::StaleInode && has_protocol_37(&self.rows)?;
+                    }
                     answers.push(answer);
                 }
                 Done::Obstructed(obstacle) => return Ok(Outcome::Obstructed(obstacle)),
@@ -139,7 +148,9 @@ impl<S: Store> Applier<'_, S> {
 
     fn may_be_late(&self, request: &ChangeRequest, condition: Condition<'_>) -> Result<bool, StoreError> {
         match condition {
-            Condition::Premise(premise) => conditions::is_true(&self.rows, self.hasher, request, premise),
+            Condition::Premise(premise) | Condition::AfterRefusal(premise) => {
+                conditions::is_true(&self.rows, self.hasher, request, premise)
+            }
             Condition::Checked | Condition::Format18 | Condition::Format15 => Ok(false),
         }
     }
@@ -185,7 +196,9 @@ impl<S: Store> Applier<'_, S> {
 
         let before = self.counters;
         let is_late = self.is_late(request)?;
-        if is_late && !self.may_be_late(request, condition)? {
+        let is_doubted =
+            matches!(condition, Condition::AfterRefusal(_)) && request.shown.is_some_and(|it| it.inode.is_none());
+        if (is_late || is_doubted) && !self.may_be_late(request, condition)? {
             let answer = Err(Refusal::HoldLost.into());
             self.rows.put(answer_key, store::encode(&answer)?);
             return Ok(Done::Answered(answer));
@@ -218,7 +231,7 @@ impl<S: Store> Applier<'_, S> {
             Condition::Checked | Condition::Format18 => {
                 conditions::check_caller(&self.rows, self.hasher, context, &request.op)
             }
-            Condition::Premise(_) | Condition::Format15 => Ok(context),
+            Condition::Premise(_) | Condition::AfterRefusal(_) | Condition::Format15 => Ok(context),
         };
         let mut effects = Vec::new();
         let done = checked.and_then(|context| {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dfs_common::conflict::{Conflict, ConflictEntry, ConflictId};
-use dfs_common::{DataId, InodeId, Layout, VolumeId};
+use dfs_common::{ChunkId, CutEpoch, DataId, InodeId, Layout, Uncut, VolumeId};
 
 use super::machine::State;
 use super::rows::PAGE_ROWS;
@@ -64,6 +64,18 @@ impl<S: Store> State<S> {
             conflict,
         });
         Ok((entries.collect(), end))
+    }
+
+    /// The bytes of a chunk that no cut after this epoch has touched.
+    pub fn uncut(&self, chunk: ChunkId, known: CutEpoch) -> Result<Uncut, StoreError> {
+        let _cache = self.cache.read();
+        let Some(inode) = data_ids::owner(&self.store, chunk.data)? else {
+            return Ok(Uncut::default());
+        };
+        Ok(match InodeRow::get(&self.store, inode)?.map(|row| row.body) {
+            Some(Body::Regular { cuts, layout, .. }) => cuts.uncut(known, layout.chunk_start(chunk.index)),
+            _ => Uncut::default(),
+        })
     }
 
     /// For each data id, the inode that points to it.

@@ -133,16 +133,36 @@ impl<S: Store> State<S> {
     /// and those that have their access lists.
     pub fn dependencies(&self, directory: InodeId) -> Result<BTreeSet<InodeId>, StoreError> {
         let _cache = self.cache.read();
-        let (mut found, mut at) = (BTreeSet::new(), Some(directory));
+        let (mut found, mut paths) = (BTreeSet::new(), vec![directory]);
         for _ in 0..DEPTH_MAX {
-            let Some(inode) = at else { break };
-            let Some(row) = InodeRow::get(&self.store, inode)? else {
-                break;
+            let Some(inode) = paths.pop() else { break };
+            let row = match InodeRow::get(&self.store, inode)? {
+                None => crate::removed::get(&self.store, inode)?.map(|passage| passage.row),
+                row => row,
             };
+            let Some(row) = row else { continue };
             found.extend(row.guard.into_iter().chain([inode]));
-            at = row.above().filter(|_| inode != InodeId::ROOT);
+            if row.is_directory() {
+                paths.extend(row.above().filter(|_| inode != InodeId::ROOT));
+            } else {
+                paths.extend(row.home.directories());
+            }
         }
         Ok(found)
+    }
+
+    /// How many directories lead to this one, itself included, up to the limit for users. 0: it is
+    /// no directory.
+    pub fn depth(&self, directory: InodeId) -> Result<usize, StoreError> {
+        let _cache = self.cache.read();
+        let (mut depth, mut at) = (0, Some(directory));
+        while let Some(inode) = at.filter(|_| depth < DEPTH_MAX)
+            && let Some(row) = InodeRow::get(&self.store, inode)?.filter(InodeRow::is_directory)
+        {
+            depth += 1;
+            at = row.above().filter(|_| inode != InodeId::ROOT);
+        }
+        Ok(depth)
     }
 
     /// `None` for the session of a host.

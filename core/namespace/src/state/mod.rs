@@ -9,6 +9,7 @@
 //! carried out has an outcome that says so. [`State::apply`] fails only on errors of the store.
 //! After such an error, the state must not be used.
 
+mod abandoned;
 mod accounts;
 mod applier;
 mod apply;

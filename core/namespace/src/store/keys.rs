@@ -40,6 +40,8 @@
 //! | `N` place(8) | the id of one of the last requests |
 //! | `T` directory(8) | how long its entries stay in the trash, and where it was if it is there too
 //! |
+//! | `A` since(8) inode(8) | reserved numbers that no file has got, and that may have chunks |
+//! | `D` directory(8) | how many orphans were below it, and its permissions if it is removed |
 //! | `Y` volume(8) | the highest version of its KEK that may wrap a key |
 //! | `f` number(8) | an event: a finding was raised or cleared |
 //! | `i` inode(8) | the inode |
@@ -180,6 +182,14 @@ pub fn outcome(id: UpdateId) -> Vec<u8> {
 
 pub fn request(place: u64) -> Vec<u8> {
     key(b'N', place)
+}
+
+pub fn abandoned(since: Timestamp, first: u64) -> Vec<u8> {
+    pair(b'A', u64::try_from(since.nanos).unwrap_or(0), first)
+}
+
+pub fn needed_directory(directory: InodeId) -> Vec<u8> {
+    key(b'D', directory.0)
 }
 
 pub fn trash_parent(directory: InodeId) -> Vec<u8> {

@@ -107,6 +107,7 @@ impl Ahead {
                     op,
                     foreseen: *foreseen,
                     premise,
+                    is_withheld: false,
                     session: setting.session,
                     hold: epoch,
                     hold_lost: terms.hold_lost.clone(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dfs_common::wire::byzantine::CHANGES_TOGETHER_MAX;
-use dfs_common::wire::meta::{ChangeRequest, HeldChange, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse, Premise};
+use dfs_common::wire::meta::{ChangeRequest, HeldChange, MAX_CHANGES_TOGETHER, MetaRequest, MetaResponse};
 use dfs_common::wire::namespace::{NamespaceChange, NamespaceOp};
 use dfs_common::{Error, ErrorCode, Result};
 use dfs_tasks::contained;
@@ -14,6 +14,7 @@ use super::{Ahead, Entry, PAUSE, REPORT_DEADLINE};
 use crate::leader::unexpected;
 use crate::meta::describe::describe;
 use crate::meta::held;
+use crate::meta::losses::Losses;
 use crate::meta::reason::Reason;
 use crate::meta::session::Session;
 
@@ -74,21 +75,24 @@ impl Ahead {
         }
     }
 
-    fn fail(&self, entry: &Entry, error: &Error) {
+    fn fail(&self, losses: &Losses, entry: &Entry, error: &Error) {
         let waiter = entry.hold_lost.as_ref().filter(|_| error.code == ErrorCode::HoldLost);
         let mut inner = self.inner.lock();
         if let Some(waiter) = waiter {
             let _ = waiter.set(error.clone());
         } else {
             let error = held::lost(error, &describe(&entry.op));
-            tracing::error!("{error}");
+            losses.note(&error);
             let about = entry.op.parents().chain(entry.foreseen.subject);
             inner.refusals.record(about, &error);
         }
         inner.mispredictions += 1;
+        inner.has_stray_chunks |= matches!(entry.op, NamespaceOp::Create { .. });
         // A program may have removed a file only because it had made the copy that was refused.
-        for later in inner.queue.iter_mut().filter(|later| later.op.removes_names()) {
-            later.premise = Premise::Hold;
+        // And a link would publish that copy.
+        for later in &mut inner.queue {
+            let is_link = matches!(later.op, NamespaceOp::Link { inode, .. } if Some(inode) == entry.foreseen.subject);
+            later.is_withheld |= is_link || later.op.removes_names();
         }
         // Later changes were computed from an outcome that did not happen.
         inner.held.clear();
@@ -96,7 +100,7 @@ impl Ahead {
         self.attention.notify_one();
     }
 
-    fn answered(&self, entries: &[Entry], answers: Vec<Result<NamespaceChange>>) {
+    fn answered(&self, losses: &Losses, entries: &[Entry], answers: Vec<Result<NamespaceChange>>) {
         for (entry, answer) in entries.iter().zip(answers) {
             match answer {
                 Ok(change) if change.is_like(&entry.foreseen.change) => {}
@@ -114,7 +118,7 @@ impl Ahead {
                     self.attention.notify_one();
                 }
                 Err(error) if entry.foreseen.is_moot(&error) || entry.op.is_announcement() => {}
-                Err(error) => self.fail(entry, &error),
+                Err(error) => self.fail(losses, entry, &error),
             }
         }
         if let Some(last) = entries.last() {
@@ -140,8 +144,9 @@ impl Ahead {
             ahead.gather().await;
             let entries: Vec<Entry> = {
                 let mut inner = ahead.inner.lock();
-                let count = ahead.batching.count(inner.queue.iter().map(|entry| &entry.op));
-                inner.queue.drain(..count).collect()
+                let sent = inner.queue.iter().take_while(|entry| !entry.is_withheld);
+                let count = ahead.batching.count(sent.map(|entry| &entry.op));
+                inner.queue.drain(..count.max(1)).collect()
             };
             let answers = tokio::select! {
                 biased;
@@ -156,7 +161,7 @@ impl Ahead {
                     entries.iter().map(|_| Err(over.clone())).collect()
                 }
             };
-            ahead.answered(&entries, answers);
+            ahead.answered(&session.losses, &entries, answers);
         }
     }
 }
@@ -164,6 +169,9 @@ impl Ahead {
 /// Sends one batch, exactly once. Returns an answer for each change, whatever happens.
 async fn send(session: &Session, entries: &[Entry]) -> Vec<Result<NamespaceChange>> {
     let all = |error: Error| entries.iter().map(|_| Err(error.clone())).collect();
+    if entries.iter().any(|entry| entry.is_withheld) {
+        return all(Reason::Withheld.into());
+    }
     let mut turns = Vec::with_capacity(entries.len());
     for _ in entries {
         let turn = loop {
@@ -224,6 +232,7 @@ const fn is_final(code: ErrorCode) -> bool {
             | ErrorCode::Unauthorized
             | ErrorCode::Incompatible
             | ErrorCode::AccessDenied
+            | ErrorCode::ReadOnly
             | ErrorCode::NoSpace
     )
 }

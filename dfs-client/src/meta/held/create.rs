@@ -7,6 +7,7 @@ use dfs_common::inode_rules::{
 use dfs_common::wire::meta::Shown;
 use dfs_common::wire::namespace::{Attributes, Caller, FileAttributes, FileKind, NamespaceChange, NewKey};
 use dfs_common::{CutEpoch, ErrorCode, InodeId, LastCuts, Layout, VersionVector};
+use dfs_namespace::LOCAL_LEVELS_MAX;
 
 use super::names::count_entries;
 use super::{Foreseen, Held, Made, Outcome, Place, Setting};
@@ -101,7 +102,8 @@ impl Held {
             return Err(ErrorCode::Exists.into());
         }
         let is_directory = new.kind == FileKind::Directory;
-        if is_directory && !has_room_for_link(links) {
+        let levels = self.levels.get(&parent).map_or(1, |above| above + 1);
+        if is_directory && (!has_room_for_link(links) || levels > LOCAL_LEVELS_MAX) {
             return Err(Outcome::NotHere);
         }
         if self.next >= self.end {
@@ -135,6 +137,9 @@ impl Held {
         self.add_rights(&mut attributes, list)?;
         self.draw_inode(parent, &attributes)?;
         self.next = inode.next();
+        if is_directory && self.actor.is_some() {
+            self.levels.insert(inode, levels);
+        }
         let directory = self.held_mut(parent)?;
         directory.nlink += u32::from(is_directory);
         count_entries(directory, 1, now);

@@ -9,7 +9,7 @@ use dfs_common::inode_rules::restricts_with;
 use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::namespace::{Attributes, Caller, NamespaceOp, SetAttributes};
 use dfs_common::{ErrorCode, InodeId, Owner, Place, ValidName, VolumeId};
-use dfs_namespace::{HeldInodes, predict_permission, predict_rights};
+use dfs_namespace::{HeldInodes, checks_remover, predict_permission, predict_rights};
 
 use super::{Held, Outcome, is_usable};
 
@@ -59,13 +59,13 @@ impl Held {
     /// Whether a sticky directory may protect the name from this caller. A kernel has checked that,
     /// but a program that uses the library has not.
     fn may_be_sticky(&self, caller: Caller, op: &NamespaceOp) -> bool {
+        let caller = self.actor.as_ref().map_or(caller, |actor| actor.caller(caller));
         let is_own = |inode| self.inodes.get(&inode).is_some_and(|it| it.uid == caller.uid);
         let is_protected = |(parent, name): Place<'_>| {
             let is_sticky = self.inodes.get(&parent).is_some_and(|it| it.mode & STICKY != 0);
             is_sticky && !is_own(parent) && !self.lacks(parent, name) && !self.entry((parent, name)).is_some_and(is_own)
         };
-        let is_stated = self.actor.as_ref().is_none_or(|actor| actor.map.is_some());
-        is_stated && caller.uid != 0 && op.removes_names() && op.names().any(is_protected)
+        checks_remover(self.actor.as_ref(), caller.uid) && op.removes_names() && op.names().any(is_protected)
     }
 
     fn is_in_one_volume(&self, op: &NamespaceOp) -> bool {

@@ -7,9 +7,7 @@ use std::time::Duration;
 use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{ChangeRequest, MetaRequest, MetaResponse, Shown};
-use dfs_common::wire::namespace::{
-    Attributes, Caller, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead,
-};
+use dfs_common::wire::namespace::{Attributes, Caller, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead};
 use dfs_common::{ErrorCode, Hold, HoldEpoch, Result, SessionId};
 use dfs_lease::Changed;
 use dfs_net::BoxFuture;
@@ -127,6 +125,7 @@ impl Session {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<NamespaceChange>> {
         Box::pin(async move {
+            self.ahead.stopped(self.now_ms(), &op)?;
             let hold = terms.within;
             let mut has_asked = false;
             for _ in 0..HOLDS_FOR_ONE {
@@ -147,7 +146,7 @@ impl Session {
             }
             let leaving = self.leave(&op);
             self.ahead.wait_reported(deadline).await?;
-            self.ahead.stopped(&op)?;
+            self.ahead.stopped(self.now_ms(), &op)?;
             self.send(hold, caller, op, leaving, deadline).await
         })
     }
@@ -208,15 +207,19 @@ impl Session {
         op: NamespaceOp,
         deadline: Instant,
     ) -> Result<Attributes> {
-        let _no_report = self.reports.read().await;
-        let deadline = deadline.min(Instant::now() + REPORT_WAITS);
-        match self.change_by(route, caller, op, deadline).await? {
-            NamespaceChange::Entry { attributes, .. } => {
-                self.hold_new(attributes.inode);
-                Ok(attributes)
+        // The leader cannot wait for room here, because removed files go only after such reports.
+        crate::meta::room::with_recalled_room(|| async {
+            let _no_report = self.reports.read().await;
+            let deadline = deadline.min(Instant::now() + REPORT_WAITS);
+            match self.change_by(route, caller, op.clone(), deadline).await? {
+                NamespaceChange::Entry { attributes, .. } => {
+                    self.hold_new(attributes.inode);
+                    Ok(attributes)
+                }
+                _ => Err(unexpected("the creation of a file")),
             }
-            _ => Err(unexpected("the creation of a file")),
-        }
+        })
+        .await
     }
 
     /// For a change that leaves nothing out of date here: the leader recalls what this session has
@@ -327,7 +330,6 @@ impl Session {
                     if let Some(sending) = sending {
                         sending.answered(&op, &change, list);
                     }
-                    self.stop_if_locked_out(&op, &change);
                     if let Some((grant, touched)) = &leased {
                         progress.changed(Changed {
                             change: &change,
@@ -356,18 +358,9 @@ impl Session {
         }
     }
 
-    /// A user's holds depend on the directories above them. The leader recalls them when others
-    /// change those, but not when the user does.
-    fn stop_if_locked_out(&self, op: &NamespaceOp, change: &NamespaceChange) {
-        if let NamespaceChange::Entry {
-            attributes,
-            created: false,
-            ..
-        } = change
-            && let Some(rights) = attributes.rights.filter(|_| attributes.kind == FileKind::Directory)
-            && (!rights.execute || matches!(op, NamespaceOp::SetAccess { .. }))
-            && let Some(epoch) = self.ahead.renewable()
-        {
+    /// From now on nothing is answered or buffered under the present holds.
+    pub(crate) fn stop_holding(&self) {
+        if let Some(epoch) = self.ahead.renewable() {
             self.ahead.stop(epoch, End::Recalled);
         }
     }

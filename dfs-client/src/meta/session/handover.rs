@@ -45,6 +45,16 @@ impl Session {
         self.ahead.inner.lock().refusals.has_news(inode, reported)
     }
 
+    pub(crate) fn has_unreported(&self) -> bool {
+        self.ahead.inner.lock().refusals.has_unreported()
+    }
+
+    /// The next sync of the whole mount reports it, and so does the next removal.
+    pub(crate) fn inherit_refusal(&self, error: &dfs_common::Error) {
+        let root = self.root();
+        self.ahead.inner.lock().refusals.record([root], error);
+    }
+
     pub(crate) fn state(&self) -> SessionState {
         let life = self.life.borrow().clone();
         SessionState {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::wire::meta::{KEEP_ALIVE_MS, KeepAlive, MetaRequest, MetaResponse};
-use dfs_common::{ErrorCode, InodeId, Result, SessionId};
+use dfs_common::{Error, ErrorCode, InodeId, Result, SessionId};
 use dfs_net::wall_clock;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -72,6 +72,34 @@ impl Session {
         session.0 <= self.evicted.load(Ordering::Acquire)
     }
 
+    /// Sends the next report of open files at once.
+    pub(crate) fn report_soon(&self) {
+        self.expired.notify_one();
+    }
+
+    /// Why the cluster refuses this mount, if it does. A log-in or an administrator can cure that,
+    /// so keep-alives go on. Calls fail, and other background work rests.
+    pub(crate) fn lockout(&self) -> Option<Error> {
+        self.refused.borrow().clone()
+    }
+
+    /// The pause before a request is repeated. It lasts for as long as a lockout.
+    pub(crate) async fn pause_until_admitted(&self, pause: Duration) {
+        tokio::time::sleep(pause).await;
+        let _ = self.refused.subscribe().wait_for(Option::is_none).await;
+    }
+
+    fn lock_out(&self, error: &Error) {
+        if self.refused.send_replace(Some(error.clone())).is_none() {
+            tracing::error!("the cluster refuses this mount: {error}");
+        }
+    }
+
+    pub(crate) async fn tell_losses(self: Arc<Self>, stop: CancellationToken) {
+        stop.run_until_cancelled(self.losses.keep_telling(&self.leader, &self.own.label))
+            .await;
+    }
+
     /// Keeps the session alive, until `stop`.
     pub(crate) async fn keep_alive(self: Arc<Self>, stop: CancellationToken) {
         let mut ticker = tokio::time::interval(Duration::from_millis(KEEP_ALIVE_MS));
@@ -91,6 +119,10 @@ impl Session {
                     Ok(false) => break,
                     Err(error) if error.code == ErrorCode::SessionExpired => {
                         self.start_anew().await;
+                        break;
+                    }
+                    Err(error) if error.code.is_lockout() => {
+                        self.lock_out(&error);
                         break;
                     }
                     Err(error) => {
@@ -130,6 +162,7 @@ impl Session {
         match answer {
             Ok(MetaResponse::KeepAlive(answer)) => {
                 life.heard_ms.fetch_max(sent_ms, Ordering::AcqRel);
+                self.refused.send_if_modified(|refused| refused.take().is_some());
                 if answer.send_all {
                     self.opens.lock().start_over();
                 } else {
@@ -173,10 +206,10 @@ impl Session {
                 self.refused.send_replace(None);
                 self.heard.send_modify(|count| *count += 1);
             }
+            Err(error) if error.code.is_lockout() => self.lock_out(&error),
             Err(error) => {
                 tracing::warn!(%error, "session {old} expired and no new one could be opened");
-                let is_final = error.code == ErrorCode::Unauthorized;
-                self.refused.send_replace(is_final.then_some(error));
+                self.refused.send_replace(None);
             }
         }
     }

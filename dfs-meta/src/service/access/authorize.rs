@@ -68,6 +68,8 @@ const fn is_for_users(request: &MetaRequest) -> bool {
             | MetaRequest::Usage { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
+            | MetaRequest::Lost { .. }
+            | MetaRequest::Abandon { .. }
             | MetaRequest::Upgrade(UpgradeRequest::Announce { .. })
             | MetaRequest::MovedServers
             | MetaRequest::KeyServers
@@ -107,6 +109,8 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
             | MetaRequest::Usage { .. }
             | MetaRequest::Opens { .. }
             | MetaRequest::Report { .. }
+            | MetaRequest::Lost { .. }
+            | MetaRequest::Abandon { .. }
             | MetaRequest::Upgrade(UpgradeRequest::Announce { .. } | UpgradeRequest::Status)
             | MetaRequest::Volumes
             | MetaRequest::Snapshots(_)
@@ -201,7 +205,7 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
             matches!(peer.role, Role::Client | Role::Admin),
             "clients and admins",
         ),
-        MetaRequest::Diverged(_) | MetaRequest::Reconciled { .. } => (
+        MetaRequest::Diverged(_) | MetaRequest::Uncut { .. } | MetaRequest::Reconciled { .. } => (
             "say what a storage node brought back",
             peer.role == Role::Storage,
             "storage nodes",

@@ -22,6 +22,9 @@ use crate::service::files::namespace;
 use crate::service::request_error::RequestError;
 use crate::service::shared::{Applied, Shared};
 
+/// A mount hears of new keys with one keep-alive, and confirms them with the next.
+const USERS_PATIENCE_MS: u64 = 5_000;
+
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("{asker} uses session {session}, which another certificate opened")]
@@ -223,20 +226,31 @@ async fn permit(shared: &Arc<Shared>, asker: NodeName, claim: KeyClaim, time: Du
             Err(Refusal::Elsewhere(inode, volume).into())
         }
         Some(NamespaceAnswer::Attributes(found)) if found.rights.is_some_and(|may| may.read || may.write) => Ok(()),
+        // Its owner may have it open, whatever its mode is.
+        Some(NamespaceAnswer::Attributes(found)) if found.file.as_ref().is_some_and(|it| !it.key.bytes.is_empty()) => {
+            Ok(())
+        }
         _ => Err(Refusal::NoRight(inode, volume).into()),
     }
 }
 
-/// Only hosts are waited for. They create files in held directories before the group knows, so a
-/// refusal would come too late. A user's mount is refused at once, and tries again.
+/// Mounts create files in held directories before the group knows, so a refusal would come too
+/// late. Users must not hold up a rotation, so theirs get only the time that a sound one needs.
 async fn behind(shared: &Shared, announcement: Announcement) -> Result<KeyServerAnswer> {
     shared.consensus.read_barrier().await?;
     let heard = shared.ask(Ask::Sessions).await?;
+    let waits_for_users = {
+        let (now_ms, mut last) = (shared.now_ms(), shared.key_announced.lock());
+        if last.0 < announcement.revision {
+            *last = (announcement.revision, now_ms);
+        }
+        now_ms < last.1 + USERS_PATIENCE_MS
+    };
     for info in shared.state.sessions()? {
         let revision = heard.get(&info.session).map(|heard| heard.keys);
         if info.session < announcement.later
             && revision < Some(announcement.revision)
-            && shared.state.owner_of(info.session)?.and_then(UserId::of).is_none()
+            && (waits_for_users || shared.state.owner_of(info.session)?.and_then(UserId::of).is_none())
         {
             return Ok(KeyServerAnswer::Behind(Some((info.session, info.label))));
         }

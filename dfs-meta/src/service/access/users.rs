@@ -57,6 +57,7 @@ fn session_of(request: &MetaRequest) -> Option<SessionId> {
         | MetaRequest::Read { session, .. }
         | MetaRequest::Leased(LeasedRequest::Read { session, .. })
         | MetaRequest::Reserve { session, .. }
+        | MetaRequest::Abandon { session, .. }
         | MetaRequest::Running { session, .. }
         | MetaRequest::Update(Once {
             what: Update::Allow(AllowanceRequest { session, .. }) | Update::KeepBase(BaseRequest { session, .. }),
@@ -258,7 +259,7 @@ pub(crate) async fn list(shared: &Shared) -> Result<MetaResponse> {
 
 /// The sessions of a principal that is disabled or removed end before this returns.
 pub(crate) async fn change(
-    shared: &Shared,
+    shared: &Arc<Shared>,
     by: Requester,
     change: PrincipalChange,
     time: Duration,

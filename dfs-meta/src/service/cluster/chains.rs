@@ -171,6 +171,15 @@ pub(crate) async fn administer(
     })
 }
 
+pub(crate) async fn uncut(shared: &Shared, chunk: ChunkId, known: dfs_common::CutEpoch) -> Result<MetaResponse> {
+    // In Byzantine mode, three servers must answer alike.
+    if shared.state.protocol()? < 37 {
+        return Err(ErrorCode::BadMessage.into());
+    }
+    shared.consensus.read_barrier().await?;
+    Ok(MetaResponse::Uncut(shared.state.uncut(chunk, known)?))
+}
+
 /// A reader has caught a member of a chain with wrong blocks.
 pub(crate) fn outvoted(shared: &Shared, reader: NodeName, what: Outvoted) -> Result<MetaResponse> {
     if !shared.routing.borrow().nodes.contains_key(&what.node) {

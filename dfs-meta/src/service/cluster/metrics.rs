@@ -24,6 +24,7 @@ pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
         | MetaRequest::Recalls(_)
         | MetaRequest::Transaction(_)
         | MetaRequest::Report { .. }
+        | MetaRequest::Lost { .. }
         | MetaRequest::Upgrade(_)
         | MetaRequest::Observe(dfs_common::wire::observe::Question::History { .. })
         | MetaRequest::FileEvents { .. } => return None,
@@ -101,6 +102,7 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
         Reading::OutvotedNodes,
         super::chains::outvoted_lately(shared).len() as f64,
     );
+    readings.set(Reading::LosingClients, super::losses::recent(shared).len() as f64);
     readings.set(Reading::KnowsLeader, f64::from(u8::from(leadership.leader.is_some())));
     let is_ready = leadership.leader.is_some() && !engine.joining && unapplied <= READY_UNAPPLIED_MAX;
     readings.set(Reading::Ready, f64::from(u8::from(is_ready)));

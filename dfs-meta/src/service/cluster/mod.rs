@@ -2,6 +2,7 @@
 
 pub(crate) mod chains;
 pub(crate) mod health;
+pub(crate) mod losses;
 pub(crate) mod machines;
 pub(crate) mod metrics;
 pub(crate) mod reports;

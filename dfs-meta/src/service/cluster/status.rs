@@ -215,12 +215,12 @@ pub(crate) fn answer(shared: &Arc<Shared>) -> BoxFuture<'_, Result<MetaResponse>
     })
 }
 
-pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
-    let soft = shared.ask(Ask::Status).await?;
-    let counts = shared.state.counts();
-    let engine = shared.consensus.status();
-    let routing = Arc::clone(&shared.routing.borrow());
-    let meta: BTreeMap<_, _> = routing
+fn metadata_servers(
+    shared: &Shared,
+    engine: &dfs_consensus::ConsensusStatus,
+    routing: &RoutingTable,
+) -> BTreeMap<MetaId, MetaStatus> {
+    routing
         .meta
         .iter()
         .map(|(&id, &address)| {
@@ -228,11 +228,19 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
                 address,
                 matched_log_index: engine.matched.get(&id).copied().flatten(),
                 room: engine.self_reports.get(&id).map(|report| report.room),
-                alive: id == shared.me || is_alive(shared, &engine, id),
+                alive: id == shared.me || is_alive(shared, engine, id),
             };
             (id, status)
         })
-        .collect();
+        .collect()
+}
+
+pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
+    let soft = shared.ask(Ask::Status).await?;
+    let counts = shared.state.counts();
+    let engine = shared.consensus.status();
+    let routing = Arc::clone(&shared.routing.borrow());
+    let meta = metadata_servers(shared, &engine, &routing);
     // Ignore the last report of a server that no longer answers.
     let mut self_reports = engine.self_reports;
     self_reports.retain(|id, _| meta.get(id).is_some_and(|status| status.alive));
@@ -295,6 +303,10 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
     };
     status.locked_out = locked_out(shared, &status);
     status.unconfirmed = dfs_health::unconfirmed(&status, recorded.present(), soft.led_ms);
+    // A status cannot get another field, and these too are only what mounts have last reported.
+    if super::losses::check_known(shared, dfs_common::HealthCode::ChangesLost).is_ok() {
+        status.unconfirmed.splice(..0, super::losses::recent(shared));
+    }
     Ok(status)
 }
 

@@ -7,7 +7,7 @@ use dfs_common::wire::hold::ListGrant;
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{AwaitedAnswer, AwaitedLock, ChangeAnswer, ChangeRequest, MAX_BEHIND, MetaResponse, Run};
 use dfs_common::wire::namespace::{
-    Attributes, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, READS_MAX, SetAccess,
+    Attributes, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, READS_MAX, SetAccess,
 };
 use dfs_common::{ErrorCode, Hold, InodeId, Reason, Result, SessionId, UserId};
 use dfs_lease::ReadMark;
@@ -24,6 +24,8 @@ const SHORT_USER_READS_MAX: usize = 2;
 /// Why a request about the namespace is refused before the state decides about it.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
+    #[error("a token can make hard links only after: dfs upgrade finalize")]
+    EarlyLink,
     #[error("process {process} has waited longer for a lock of inode {inode}")]
     NotFirst { process: u32, inode: InodeId },
     #[error("process {asker} waits for a lock whose owner, process {holder} of session {session}, waits for it")]
@@ -41,6 +43,7 @@ impl Reason for Refusal {
         match self {
             Self::NotFirst { .. } => ErrorCode::LockConflict,
             Self::Deadlock { .. } => ErrorCode::Deadlock,
+            Self::EarlyLink => ErrorCode::NotPermitted,
             Self::Reads(_) => ErrorCode::InvalidArgument,
         }
     }
@@ -90,6 +93,7 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         }
         shared.lock_queue.lock().admit(request);
     }
+    check_link(shared, &change)?;
     shared.prepare_hold(&mut change)?;
     volumes::await_inode(shared, &change, time).await?;
     let (session, epoch) = (change.session, change.hold);
@@ -102,9 +106,10 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
     if let Some(inodes) = returned.filter(|_| made.outcome.is_ok()) {
         shared.note_returned(session, &inodes);
     }
-    if let (Ok(NamespaceChange::Entry { held: true, .. }), Some(epoch)) = (&made.outcome, epoch) {
-        shared.leases(|table, _| table.note_writer(Hold { session, epoch }))?;
+    if let Some(epoch) = epoch {
+        note_new_hold(shared, Hold { session, epoch }, &made)?;
     }
+    volumes::recall_room_for(shared, &made)?;
     if let Ok(
         NamespaceChange::Entry {
             attributes, held: true, ..
@@ -118,6 +123,42 @@ async fn make(shared: &Arc<Shared>, mut change: ChangeRequest, time: Duration) -
         shared.lock_queue.lock().got(inode, &lock);
     }
     Ok(made)
+}
+
+/// Under protocol 36 a second name puts a file out of a token's reach. git and Maildir rename it
+/// instead if the link fails. In Byzantine mode, servers of both protocols must propose the same.
+fn check_link(shared: &Shared, change: &ChangeRequest) -> Result<()> {
+    if let NamespaceOp::Link { inode, .. } = change.op
+        && shared.byzantine.is_none()
+        && shared.state.protocol()? < 37
+        && shared
+            .state
+            .actor(change.session)?
+            .is_some_and(|actor| actor.scope.is_some())
+        && shared
+            .state
+            .orphan_numbers(Some(InodeId(inode.0.saturating_sub(1))), 1)?
+            != [inode]
+        && !shared.state.is_answered(change.session, change.sequence)?
+    {
+        return Err(Refusal::EarlyLink.into());
+    }
+    Ok(())
+}
+
+fn note_new_hold(shared: &Shared, hold: Hold, made: &Made) -> Result<()> {
+    let Ok(NamespaceChange::Entry {
+        attributes, held: true, ..
+    }) = &made.outcome
+    else {
+        return Ok(());
+    };
+    shared.leases(|table, now_ms| {
+        table.note_writer(hold);
+        if attributes.kind == FileKind::Directory {
+            table.depend_on_new(now_ms, hold, [attributes.inode].into());
+        }
+    })
 }
 
 pub(crate) async fn change(shared: &Arc<Shared>, change: ChangeRequest, time: Duration) -> Result<MetaResponse> {

@@ -50,6 +50,10 @@ pub(super) async fn commit(
             Some(_) => shared.claim_written(SessionId::SYSTEM, read.clone(), until).await?,
             None => None,
         };
+        let _restricting = match claimed {
+            Some(_) => shared.restrict_for_commit(atomic).await?,
+            None => None,
+        };
         let claimed = claimed.unwrap_or_default();
         let claim = shared.claim(SessionId::SYSTEM, Access::Change, &claimed, until).await?;
         let op = NamespaceOp::Atomic(Box::new(Atomic {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_common::wire::lease::{ROOM_PATIENCE, ROOM_PAUSE};
 use dfs_common::wire::meta::{AllowanceRequest, ChangeRequest, MetaResponse};
 use dfs_common::wire::namespace::NamespaceOp;
 use dfs_common::{Account, ErrorCode, InodeId, NodeName, Result, SessionId, VolumeChange, VolumeId};
@@ -10,14 +11,32 @@ use dfs_namespace::command::{CommandKind, Open, Outcome};
 use tokio::time::Instant;
 use tracing::info;
 
+use crate::service::grants::caching::Made;
 use crate::service::requester::Requester;
 use crate::service::shared::{Applied, Shared, unexpected};
 
-/// Removed files count until their chunks are gone. A creation that finds a volume full waits for
-/// that.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// Has mounts return unused allowances, and removed files go, sooner than they would.
+fn recall_room(shared: &Shared, volume: VolumeId) -> Result<()> {
+    if shared.leases(|table, now_ms| table.recall_room(now_ms, volume))? {
+        shared.caching.wake();
+        shared.purge_now.notify_one();
+    }
+    Ok(())
+}
 
-const PAUSE: Duration = Duration::from_millis(100);
+/// The same if this change has found no room. Its mount may try again.
+pub(crate) fn recall_room_for(shared: &Shared, made: &Made) -> Result<()> {
+    if made
+        .outcome
+        .as_ref()
+        .is_err_and(|it| it.code == ErrorCode::QuotaExceeded)
+        && let Some(&inode) = made.affected.first()
+        && let Some(volume) = shared.state.volume_of(inode)?
+    {
+        recall_room(shared, volume)?;
+    }
+    Ok(())
+}
 
 pub(crate) async fn allow(
     shared: &Shared,
@@ -25,14 +44,19 @@ pub(crate) async fn allow(
     request: AllowanceRequest,
     time: Duration,
 ) -> Result<MetaResponse> {
+    let volume = request.volume;
     match shared.propose(by.once(CommandKind::AllowOwner(request)), time).await? {
+        Outcome::Allowed(Err(full)) if full.code == ErrorCode::QuotaExceeded => {
+            recall_room(shared, volume)?;
+            Err(full)
+        }
         Outcome::Allowed(allowed) => allowed.map(MetaResponse::Allowed),
         other => Err(unexpected(&other)),
     }
 }
 
 /// Waits for a moment if a change would exceed the number of inodes that its volume or owner may
-/// have.
+/// have. Removed files count until their chunks are gone.
 pub(crate) async fn await_inode(shared: &Shared, change: &ChangeRequest, time: Duration) -> Result<()> {
     let (NamespaceOp::Create { parent, .. }
     | NamespaceOp::CreateUnnamed { parent, .. }
@@ -42,10 +66,18 @@ pub(crate) async fn await_inode(shared: &Shared, change: &ChangeRequest, time: D
     else {
         return Ok(());
     };
-    let until = Instant::now() + time.min(PATIENCE);
+    // After 700 ms the mount would ask again, and wait a second time.
+    let until = Instant::now() + time.min(ROOM_PATIENCE * 2 / 3);
     while shared.state.has_no_inode_left(parent, change)? && Instant::now() < until && shared.state.counts().orphans > 0
     {
-        tokio::time::sleep(PAUSE).await;
+        let volume = shared.state.volume_of(parent)?.unwrap_or(VolumeId::DEFAULT);
+        recall_room(shared, volume)?;
+        match &change.op {
+            // The mount repeats these: after its next report of open files, or with another key.
+            NamespaceOp::CreateUnnamed { .. } => break,
+            NamespaceOp::Create { key, .. } if key.volume != volume => break,
+            _ => tokio::time::sleep(ROOM_PAUSE).await,
+        }
     }
     Ok(())
 }

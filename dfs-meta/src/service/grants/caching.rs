@@ -13,7 +13,7 @@ use dfs_common::wire::meta::ChangeRequest;
 use dfs_common::wire::namespace::{
     Attributes, FileKind, NamespaceAnswer, NamespaceChange, NamespaceOp, NamespaceRead, StatFs,
 };
-use dfs_common::{Hold, InodeId, Result, SessionId, UserId, ValidName, VolumeId};
+use dfs_common::{ErrorCode, Hold, InodeId, Result, SessionId, UserId, ValidName, VolumeId};
 use dfs_lease::{Access, Claim, LeaseTable, ReadMark, ToWrite};
 use dfs_namespace::Obstacle;
 use dfs_namespace::command::{CommandKind, Outcome};
@@ -357,6 +357,14 @@ impl Shared {
         let Some((number, after_silence)) = granted else {
             return Ok(None);
         };
+        // The request may have waited for a change that takes the permission away.
+        if let [inode] = request.wanted[..]
+            && self.user_of(request.session).is_some()
+            && let Ok(capability) = self.state.capability(request.session, inode)
+            && !capability?.write
+        {
+            return Err(ErrorCode::AccessDenied.into());
+        }
         let known = &request.wanted[..request.wanted.len().min(PRESENT_MAX)];
         Ok(Some(WriteGrant {
             number,
@@ -400,6 +408,7 @@ impl Shared {
             Vec::new()
         };
         affected.extend(&named);
+        self.keep_holds_shallow(session, &op, &named, until).await?;
         let _restricting = match self.restriction(session, &op, &named) {
             Some(restriction) => Some(self.restrict(session, restriction).await?),
             None => None,

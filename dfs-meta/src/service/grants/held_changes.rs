@@ -7,7 +7,7 @@ use std::time::Duration;
 use dfs_common::wire::byzantine::CHANGES_TOGETHER_MAX;
 use dfs_common::wire::meta::{HeldChange, MAX_CHANGES_TOGETHER, MetaResponse, Premise};
 use dfs_common::wire::namespace::NamespaceOp;
-use dfs_common::{ErrorCode, InodeId, Reason, Result, SessionId};
+use dfs_common::{ErrorCode, Hold, InodeId, Reason, Result, SessionId};
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
 
@@ -62,8 +62,12 @@ pub(crate) fn check_of_user(shared: &Shared, session: SessionId, changes: &[Held
         }
         // Reservations bound all other changes that take room.
         let is_link = matches!(request.op, NamespaceOp::Link { .. });
-        if is_link && !shared.state.is_answered(session, request.sequence)? {
-            shared.check_room()?;
+        if is_link
+            && !shared.state.is_answered(session, request.sequence)?
+            && let Err(full) = shared.check_room()
+            && !shared.leases(|table, _| table.admit_link(session))?
+        {
+            return Err(full);
         }
     }
     check_batch(shared, session, changes)?;
@@ -87,6 +91,12 @@ pub(crate) async fn apply(shared: &Arc<Shared>, mut changes: Vec<HeldChange>, ti
     for HeldChange { request, premise } in &mut changes {
         if premise.versions().len() > request.op.names().count() + 1 {
             *premise = Premise::Hold;
+        }
+    }
+    for HeldChange { request, .. } in &changes {
+        let new = request.shown.and_then(|shown| shown.inode);
+        if let (NamespaceOp::Mkdir { .. }, Some(epoch), Some(new)) = (&request.op, request.hold, new) {
+            shared.leases(|table, now_ms| table.depend_on_new(now_ms, Hold { session, epoch }, [new].into()))?;
         }
     }
     let affected = Vec::from_iter(affected(&changes));

@@ -8,8 +8,9 @@ use std::time::Duration;
 use dfs_common::wire::hold::{HELD_TOGETHER, InodeRequest, Reserved};
 use dfs_common::wire::meta::{ChangeRequest, MetaResponse, RESERVED_INODES};
 use dfs_common::wire::namespace::{NamespaceOp, NamespaceRead, StatFs};
-use dfs_common::{Hold, InodeId, Result, SessionId};
+use dfs_common::{ErrorCode, Hold, InodeId, Result, SessionId};
 use dfs_lease::{Access, HoldWait, Trust};
+use dfs_namespace::HELD_DEPTH_MAX;
 use dfs_namespace::command::{CommandKind, Outcome};
 use tokio::time::Instant;
 use tracing::warn;
@@ -58,6 +59,15 @@ pub(crate) async fn release(shared: &Shared, hold: Hold, time: Duration) -> Resu
     }
 }
 
+pub(crate) async fn abandon(shared: &Shared, session: SessionId, end: InodeId, time: Duration) -> Result<MetaResponse> {
+    // As a server of protocol 36 answers, which would stop at the command.
+    if shared.state.protocol()? < 37 {
+        return Err(ErrorCode::BadMessage.into());
+    }
+    shared.propose(CommandKind::Abandon { session, end }, time).await?;
+    Ok(MetaResponse::Administered)
+}
+
 pub(crate) async fn allow_inodes(shared: &Shared, request: InodeRequest, time: Duration) -> Result<MetaResponse> {
     let volume = shared.state.volume_of(request.directory)?;
     shared.leases(|table, _| table.note_volumes(request.hold.session, volume))?;
@@ -94,11 +104,13 @@ impl Shared {
 
     /// Notes on what a user's holds in this directory depend. `false`: it must not get any.
     pub(crate) fn note_dependencies(&self, hold: Hold, directory: InodeId) -> Result<bool> {
-        if self.trust(hold.session) == Trust::Host || self.leases(|table, _| table.depends_on(hold, directory))? {
+        if self.trust(hold.session) == Trust::Host {
             return Ok(true);
         }
         let inodes = self.state.dependencies(directory)?;
-        self.leases(|table, now_ms| table.depend_on(now_ms, hold, inodes))
+        // In Byzantine mode, servers of both protocols must propose the same.
+        let is_shallow = inodes.len() <= HELD_DEPTH_MAX || self.state.protocol()? < 37;
+        Ok(self.leases(|table, now_ms| table.depend_on(now_ms, hold, inodes))? && is_shallow)
     }
 
     /// Removes the request for a hold from a creation that cannot get one. The mount learns that

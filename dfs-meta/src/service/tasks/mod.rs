@@ -11,6 +11,7 @@ pub(super) mod nodes;
 pub(super) mod purge;
 pub(super) mod seconding;
 pub(super) mod snapshots;
+pub(super) mod sweep;
 pub(super) mod trash;
 
 use std::future::Future;

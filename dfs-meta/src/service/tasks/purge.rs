@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 const SCAN_MAX: usize = 8192;
 
 /// Inodes in one request, so that a storage node finishes it well before the deadline.
-const BATCH_MAX: usize = 512;
+pub(super) const BATCH_MAX: usize = 512;
 
 /// Chains that are called at the same time.
 const CHAINS_AT_A_TIME: usize = 16;
@@ -65,6 +65,8 @@ struct Window {
     awaited: BTreeSet<InodeId>,
     /// The silent sessions of the last round.
     silent: BTreeSet<SessionId>,
+    /// A call waits for this round. It cannot sit out the turn of a server that is down.
+    is_awaited: bool,
 }
 
 impl Window {
@@ -88,7 +90,7 @@ impl Task for Purge {
         let work = async {
             let mut window = Window::default();
             loop {
-                tokio::time::sleep(EVERY).await;
+                window.is_awaited = tokio::time::timeout(EVERY, shared.purge_now.notified()).await.is_ok();
                 if let Err(e) = once(&shared, &mut window).await {
                     if e.code != ErrorCode::NotLeader {
                         warn!(error = %e, "chunks of unlinked files could not be removed; tried again");
@@ -166,7 +168,10 @@ async fn once(shared: &Arc<Shared>, window: &mut Window) -> Result<()> {
     }
     let ready = find_ready(shared, window).await?;
     shared.purges.lock().ready.clone_from(&ready);
-    for inodes in ready.chunks(BATCH_MAX).take_while(|_| shared.has_turn()) {
+    for inodes in ready
+        .chunks(BATCH_MAX)
+        .take_while(|_| window.is_awaited || shared.has_turn())
+    {
         shared.suggest(|| Chore::Purge(inodes.to_vec()));
         purge(shared, inodes).await?;
     }
@@ -202,7 +207,7 @@ pub(super) async fn purge(shared: &Arc<Shared>, inodes: &[InodeId]) -> Result<()
 }
 
 /// Removes the chunks on every chain that may have some, whatever the file's length was.
-async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[File]) -> Result<()> {
+pub(super) async fn remove_everywhere(shared: &Arc<Shared>, data_ids: &[File]) -> Result<()> {
     let routing = Arc::clone(&shared.routing.borrow());
     let mut chains: BTreeMap<(ChainId, VolumeId), Vec<DataId>> = BTreeMap::new();
     for (data, layout, volume) in data_ids {

@@ -10,7 +10,7 @@ use dfs_common::{ErrorCode, Problem, Result, SnapshotName, Timestamp, codec};
 use dfs_namespace::command::{CommandKind, HealthCommand};
 use tracing::debug;
 
-use super::{expire, health, purge, snapshots};
+use super::{expire, health, purge, snapshots, sweep};
 use crate::service::ask::Ask;
 use crate::service::chore::Chore;
 use crate::service::shared::{Applied, Shared};
@@ -70,6 +70,7 @@ async fn agrees(shared: &Arc<Shared>, chore: &Chore) -> Result<bool> {
                     .await?,
             )
         }
+        Chore::Sweep(abandoned) => sweep::due(shared)?.as_ref() == Some(abandoned),
         Chore::Checkpoint => shared.blocking(Applied::audit_has_grown).await?,
         Chore::Findings(problems) => {
             let subjects = |all: &[Problem]| {
@@ -111,6 +112,7 @@ async fn carry_out(shared: &Arc<Shared>, chore: Chore) -> Result<()> {
         Chore::Purge(inodes) => return purge::purge(shared, &inodes).await,
         Chore::Snapshots(new, unpaused) => return shared.make_snapshots(None, new, unpaused).await.map(drop),
         Chore::EmptyTrash(entries) => CommandKind::EmptyTrash(entries),
+        Chore::Sweep(abandoned) => return sweep::sweep(shared, abandoned).await,
         Chore::Checkpoint => CommandKind::Checkpoint,
         Chore::Findings(problems) => CommandKind::Health(HealthCommand::Observed(problems)),
         Chore::ReleaseBases(_, claims) => CommandKind::ReleaseBases(claims),

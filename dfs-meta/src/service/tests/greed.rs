@@ -187,3 +187,24 @@ async fn a_session_whose_request_was_abandoned_gets_a_lease_that_can_expire() {
     assert_eq!(leased.get(&session).map(|heard| heard.client), Some(Some(CLIENT)));
     world.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rotation_waits_for_a_users_mount_but_not_for_long() {
+    use dfs_common::wire::keys::{Announcement, KeyServerAnswer, KeyServerRequest};
+
+    let world = World::start();
+    let (_, session) = world.user_session().await;
+    let announcement = Announcement {
+        revision: dfs_common::KeyRevision(9),
+        later: SessionId(session.0 + 1),
+    };
+    for awaited in [Some(session), Some(session), None] {
+        let request = KeyServerRequest::Behind(announcement);
+        let answer = crate::service::access::keys::answer(&world.shared, CLIENT, request, LONG).await;
+        let Ok(KeyServerAnswer::Behind(behind)) = answer else {
+            panic!("{answer:?}")
+        };
+        assert_eq!(behind.map(|it| it.0), awaited);
+        tokio::time::sleep(Duration::from_secs(3)).await;
+    }
+}

@@ -159,12 +159,13 @@ fn every_code_has_a_case() {
     ]
     .concat();
     let mut all: BTreeSet<_> = HealthCode::ALL.iter().copied().collect();
-    // These have tests of their own, below and in `liar`.
+    // These have tests of their own, below, in `liar` and in `acknowledged`.
     all.retain(|code| {
         ![
             HealthCode::NodeUnheard,
             HealthCode::RemovedFilesOpen,
             HealthCode::NodeOutvoted,
+            HealthCode::ChangesLost,
         ]
         .contains(code)
     });

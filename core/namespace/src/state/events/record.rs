@@ -98,7 +98,7 @@ impl<S: Store> Applier<'_, S> {
             Home::At(directory, slot) => {
                 store::get(&self.rows, &keys::dentry(directory, slot))?.map(|entry: DentryRow| (directory, entry.name))
             }
-            Home::In(_) | Home::Unknown => None,
+            Home::In(_) | Home::Among(_) | Home::Unknown => None,
         };
         self.audit.push(&Record {
             action: "write".into(),

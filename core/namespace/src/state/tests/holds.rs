@@ -373,3 +373,67 @@ fn commands_of_format_18_grant_no_holds_in_volumes() {
     });
     assert!(matches!(new, Outcome::Held(held) if held.len() == 1));
 }
+
+#[test]
+fn only_numbers_that_no_file_can_get_are_abandoned() {
+    let mut bench = Bench::new();
+    bench.submit(CommandKind::Finalize(37));
+    let (session, Reservation { first, end, epoch }) = (bench.session, bench.reserve(InodeId(0)));
+    let create = |bench: &mut Bench, number: u64| {
+        let create = bench.told(
+            create_op(TOP, &number.to_string()),
+            epoch,
+            Some(InodeId(first.0 + number)),
+        );
+        bench.send(create).map(drop)
+    };
+    let sweep = |bench: &mut Bench| {
+        let found = bench.state.abandoned_before(Timestamp::from_nanos(i64::MAX)).unwrap()?;
+        bench.submit(CommandKind::Swept(found.clone()));
+        Some(found.numbers.start - first.0..found.numbers.end - first.0)
+    };
+    assert_eq!((create(&mut bench, 0), sweep(&mut bench)), (Ok(()), None));
+    assert_eq!((create(&mut bench, 3), sweep(&mut bench)), (Ok(()), Some(1..3)));
+    bench.submit(CommandKind::Abandon { session, end });
+    assert_eq!((create(&mut bench, 4).is_ok(), sweep(&mut bench)), (false, Some(4..10)));
+    bench.reserve(end);
+    bench.submit(CommandKind::Abandon { session, end });
+    assert_eq!(
+        (create(&mut bench, 10), sweep(&mut bench)),
+        (Ok(()), None),
+        "a late copy"
+    );
+    bench.submit(CommandKind::EndSessions {
+        sessions: vec![session],
+    });
+    assert_eq!((sweep(&mut bench), sweep(&mut bench)), (Some(11..20), None));
+}
+
+#[test]
+fn after_a_refusal_no_name_is_removed_although_the_hold_is_valid() {
+    use dfs_common::wire::meta::{HeldChange, Premise};
+
+    // Until the upgrade is finalized, all servers must follow the earlier rule.
+    for (protocol, stays) in [(36, false), (37, true)] {
+        let mut bench = Bench::new();
+        bench.submit(CommandKind::Finalize(protocol));
+        let original = bench.create(TOP, "original").unwrap();
+        bench.create(TOP, "copy").unwrap();
+        let Reservation { first, epoch, .. } = bench.reserve(InodeId(0));
+        let copy = bench.told(create_op(TOP, "copy"), epoch, Some(first));
+        let unlink = bench.told(
+            NamespaceOp::Unlink {
+                parent: TOP,
+                name: name("original"),
+            },
+            epoch,
+            None,
+        );
+        let changes = [copy, unlink].map(|request| HeldChange {
+            request,
+            premise: Premise::Unchanged(vec![(&original).into()]),
+        });
+        bench.submit(CommandKind::HeldChanges(changes.into()));
+        assert_eq!(bench.unlink(TOP, "original").is_ok(), stays);
+    }
+}

@@ -221,3 +221,41 @@ fn a_token_ends_with_its_time() {
         Err(ErrorCode::InvalidArgument)
     );
 }
+
+#[test]
+fn a_token_reaches_a_file_only_while_it_has_a_name_there_or_had_the_last() {
+    let mut place = Fixture::new();
+    place.bench.submit(CommandKind::Finalize(37));
+    let Fixture {
+        projects,
+        open,
+        alice,
+        bob,
+        ..
+    } = place;
+    let (token, _) = place.issue((Some(alice), None), (open, "read"), Some("bob")).unwrap();
+    let (holder, bench) = (place.open_with(bob, token).unwrap(), &mut place.bench);
+    let reaches = |bench: &Bench, inode| bench.state.capability(holder, inode).unwrap().is_ok();
+
+    let inode = bench.create(projects, "outside").unwrap().inode;
+    for (parent, is_reached) in [(projects, false), (open, true)] {
+        let link = bench.request(NamespaceOp::Link {
+            inode,
+            parent,
+            name: name("twin"),
+        });
+        bench.send(link).unwrap();
+        assert_eq!(reaches(bench, inode), is_reached);
+    }
+    bench.unlink(open, "twin").unwrap();
+    assert!(!reaches(bench, inode));
+
+    for (parent, mode, is_reached) in [(projects, 0o700, false), (open, 0o700, true), (open, 0o600, false)] {
+        let directory = bench.mkdir(parent, "gone").unwrap().inode;
+        attributes(bench, directory, super::access::owned(mode)).unwrap();
+        let inode = bench.create(directory, "file").unwrap().inode;
+        bench.unlink(directory, "file").unwrap();
+        bench.rmdir(parent, "gone").unwrap();
+        assert_eq!(reaches(bench, inode), is_reached);
+    }
+}
