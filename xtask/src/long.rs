@@ -26,10 +26,19 @@ const ALL: &[Long] = &[
         what: "the searches of the gate in full: 8,000 programs, 1,000 seeds of mounts, 2,000 of clusters, 200 nodes",
         run: |_| {
             let tests = "test --release --workspace --test";
-            run::run(&mut cargo(&format!("{tests} client -- model sharing::")))?;
+            run::run(&mut cargo(&format!("{tests} client -- model sharing:: predictions::")))?;
             run::run(&mut cargo(&format!("{tests} seeds --test directed")))?;
             sim(&with(&["--scale", "10"], &[]))?;
             sim(&with(&["--seeds", "2000"], &[]))
+        },
+    },
+    Long {
+        name: "predictions",
+        takes: "1 h",
+        what: "200,000 programs, each with holds and without, under limits, quotas and access lists",
+        run: |_| {
+            let mut tests = cargo("test --release --workspace --test client -- predictions::");
+            run::run(tests.env("PREDICTED_PROGRAMS", "200000"))
         },
     },
     Long {
@@ -110,8 +119,11 @@ const ALL: &[Long] = &[
     Long {
         name: "kernel",
         takes: "65 min",
-        what: "random programs on three mounts, with the kernel's caches, paused mounts and killed servers",
-        run: |more| ignored_tests(&with(&["kernel::"], more)),
+        what: "random programs on three mounts, with the kernel's caches, tokens, quotas, paused and replaced mounts, and killed servers",
+        run: |more| {
+            let mut tests = testing::ignored_end_to_end()?;
+            run::run(tests.env("TOKIO_WORKER_THREADS", "4").args(with(&["kernel::"], more)))
+        },
     },
     Long {
         name: "access",

@@ -18,6 +18,7 @@ mod lying_nodes;
 mod model;
 mod model_regressions;
 mod paths;
+mod predictions;
 mod prefetch;
 mod sharing;
 mod silent_logs;

@@ -1,5 +1,6 @@
 """What programs consist of. A program is a list of rounds, and the calls of a round run at once."""
 
+import os
 from typing import NamedTuple
 
 PAGE = 4096
@@ -7,6 +8,9 @@ MAPPED_BYTES = 8 * PAGE
 
 # Each mount has a process of root, and one of a user of its own.
 PROCESSES_PER_MOUNT = 2
+
+# The mount of a user or a token knows one owner, whom it shows as the one who mounted it.
+HAS_ONE_OWNER = "KERNEL_ONE_OWNER" in os.environ
 
 # Entries besides the files of a program, so that a listing takes several requests.
 FILLERS = [f"filler-{number}" for number in range(12)]
@@ -34,7 +38,7 @@ def mount_of(process):
 
 
 def uid_of(process):
-    return 0 if process % PROCESSES_PER_MOUNT == 0 else 1001 + mount_of(process)
+    return 0 if HAS_ONE_OWNER or process % PROCESSES_PER_MOUNT == 0 else 1001 + mount_of(process)
 
 
 def pattern(value, count):

@@ -25,6 +25,9 @@ HANG_SECONDS = 70
 # A mount checks its open files when it finds that it has lost its leases.
 WAKING_SECONDS = 1.5
 
+# From the command that replaces a mount's program until shortly before that happens.
+REPLACING_SECONDS = 1.1
+
 
 class Worker:
     def __init__(self, process):
@@ -55,6 +58,8 @@ class Runner:
         self.workers = [Worker(process) for process in range(PROCESSES_PER_MOUNT * len(directories))]
         self.calls = self.excused = 0
         self.name, self.stopped = None, None
+        # The command that replaces a mount's program in the middle of each run, if any.
+        self.replacement, self.replaced = None, 0
 
     def enter(self, process):
         return self.workers[process].ask(
@@ -95,9 +100,14 @@ class Runner:
         for name in FILLERS:
             os.close(os.open(os.path.join(directory, name), os.O_CREAT))
         model, done, lines = Model(program.is_sticky, len(self.directories)), [], []
+        replacing = None
         try:
             assert all(self.enter(process) == "ok" for process in range(len(self.workers)))
-            for planned in program.rounds:
+            for number, planned in enumerate(program.rounds):
+                if self.replacement and number == len(program.rounds) // 2:
+                    replacing = subprocess.Popen(self.replacement, stdout=subprocess.DEVNULL)
+                    time.sleep(REPLACING_SECONDS)
+                    lines.append(" ".join(self.replacement))
                 calls, courses = model.plan(planned)
                 if not calls:
                     continue
@@ -113,6 +123,8 @@ class Runner:
             sys.exit("\n".join([*lines, "these calls hang:", *map(str, done[-1] if done else [])]))
         finally:
             self.wake()
+            # It may be refused while a server is down.
+            self.replaced += bool(replacing) and replacing.wait() == 0
             if sys.exc_info()[0] is None:
                 for worker in self.workers:
                     worker.ask("enter", directory="/")
@@ -146,6 +158,10 @@ def abridged(line):
     return f"{head}data of {len(data)} bytes, runs at {' '.join(runs)}"
 
 
+def mount_point(directory):
+    return directory if os.path.ismount(directory) else mount_point(os.path.dirname(directory))
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("directories", nargs="+", help="one directory on two or three mounts")
@@ -154,6 +170,7 @@ def main():
     parser.add_argument("--steps", type=int, default=60, help="of each program")
     parser.add_argument("--kinds", type=lambda text: text.split(","), help=f"only these: {','.join(KINDS)}")
     parser.add_argument("--daemons", type=int, nargs="+", help="the mounts' processes, which some programs stop")
+    parser.add_argument("--dfs", help="with this program, some runs replace that of a mount")
     parser.add_argument("--shrink-seconds", type=float, default=40)
     options = parser.parse_args()
     if len(options.directories) not in (2, 3) or not set(options.kinds or []) <= set(KINDS):
@@ -164,6 +181,8 @@ def main():
         while time.monotonic() < until:
             generator = Generator(seed, len(options.directories), options.kinds)
             program = generator.program(options.steps, bool(options.daemons) and seed % 8 == 0)
+            replaced = mount_point(os.path.abspath(options.directories[seed // 4 % len(options.directories)]))
+            runner.replacement = options.dfs and seed % 4 == 1 and [options.dfs, "upgrade", "mount", replaced]
             failure = runner.run(program)
             if failure:
                 rounds, lines = runner.shrink(program, failure, options.shrink_seconds)
@@ -175,6 +194,8 @@ def main():
         for worker in runner.workers:
             worker.child.kill()
     print(f"seeds {options.seed} to {seed - 1} pass: {runner.calls} calls, {runner.excused} with an old length")
+    print(f"{runner.replaced} programs of mounts were replaced")
+    assert runner.replaced or not options.dfs
 
 
 main()

@@ -1,13 +1,14 @@
 //! Random programs on three mounts, with the kernel's caches in between (tests/suites/kernel).
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use dfs_tests::{DevCluster, dfs};
+use dfs_tests::DevCluster;
+use dfs_tests::process::dfs_binary;
+
+use crate::administration::script;
 
 const SERVERS: [&str; 6] = ["meta-1", "storage-1", "meta-2", "storage-2", "meta-3", "storage-3"];
 
@@ -18,37 +19,63 @@ fn three_mounts() -> (DevCluster, [PathBuf; 3]) {
     (cluster, mounts)
 }
 
-/// Programs in this directory. Some of them stop a mount for a while.
-fn start(cluster: &DevCluster, mounts: &[PathBuf], directory: &str, seed: u64, seconds: u64) -> Child {
+/// Programs in this directory. Some of them stop a mount for a while, or replace its program.
+fn programs(cluster: &DevCluster, mounts: &[PathBuf], directory: &str, seed: u64, seconds: u64) -> Command {
     let mut command = Command::new("python3");
     command.arg("-B");
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/kernel/run.py"));
     command.args(mounts.iter().map(|mount| mount.join(directory)));
     command.args([format!("--seed={seed}"), format!("--seconds={seconds}")]);
     let daemons = mounts.iter().map(|mount| cluster.pid_of_mount(mount).to_string());
-    command.arg("--daemons").args(daemons).spawn().unwrap()
+    command.arg("--daemons").args(daemons).arg("--dfs").arg(dfs_binary());
+    command
+}
+
+/// On three mounts of a token. Their allowances compete for a small quota.
+fn with_tokens(cluster: &mut DevCluster, seed: u64, seconds: u64) -> Command {
+    let holder = cluster.add_user("holder", &[]);
+    cluster.add_user("giver", &[]);
+    let lend =
+        "dfs volume create $M/lent --bytes 1G --owner giver; chmod 755 $M/lent; dfs acl set $M/lent user:giver=all
+        dfs quota set $M/lent --user giver --bytes 8M --inodes 1000
+        dfs token issue $M/lent --permissions read,write,delete --for 12h --as giver --to holder > token";
+    script(cluster, lend);
+    let token = cluster.local().join("token");
+    let arguments = ["--token", token.to_str().unwrap()];
+    let mounts = ["a", "b", "c"].map(|name| cluster.mount_with(&holder, name, &arguments));
+    let mut command = programs(cluster, &mounts, ".", seed, seconds);
+    command.env("KERNEL_ONE_OWNER", "1");
+    command
 }
 
 #[test]
 fn random_programs_get_only_results_that_posix_allows() {
-    let (cluster, mounts) = three_mounts();
-    assert!(start(&cluster, &mounts, ".", 1, 60).wait().unwrap().success());
+    let (mut cluster, mounts) = three_mounts();
+    assert!(programs(&cluster, &mounts, ".", 1, 45).status().unwrap().success());
+    assert!(with_tokens(&mut cluster, 1_001, 15).status().unwrap().success());
 }
 
-/// Half of the time is spent in a volume.
+/// A third of the time each: with tokens, in a volume with quotas, and outside volumes.
 #[test]
 #[ignore = "long: cargo xtask long kernel"]
 fn random_programs_pass_while_servers_are_killed() {
     let setting = |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
     let (seconds, seed) = (setting("KERNEL_SECONDS", 3_600), setting("KERNEL_SEED", 1_000));
-    let (cluster, mounts) = three_mounts();
-    fs::create_dir(cluster.mount.join("plain")).unwrap();
-    let volume = cluster.mount.join("volume");
-    let _ = dfs(["volume", "create", volume.to_str().unwrap(), "--bytes", "1G"]).expect_ok("volume create");
-    fs::set_permissions(&volume, Permissions::from_mode(0o755)).unwrap();
+    let (mut cluster, mounts) = three_mounts();
+    let places = "mkdir $M/plain; dfs volume create $M/volume --bytes 1G; chmod 755 $M/volume
+        for id in 1001 1002 1003; do dfs quota set $M/volume --user $id --bytes 8M --inodes 1000; done";
+    script(&cluster, places);
+    let parts = [
+        ("tokens", with_tokens(&mut cluster, seed + 2_000_000, seconds / 3)),
+        (
+            "volume",
+            programs(&cluster, &mounts, "volume", seed + 1_000_000, seconds / 3),
+        ),
+        ("plain", programs(&cluster, &mounts, "plain", seed, seconds / 3)),
+    ];
     let mut victims = SERVERS.into_iter().cycle();
-    for (directory, seed) in [("volume", seed + 1_000_000), ("plain", seed)] {
-        let mut programs = start(&cluster, &mounts, directory, seed, seconds / 2);
+    for (directory, mut command) in parts {
+        let mut programs = command.spawn().unwrap();
         let mut kills = 0;
         while programs.try_wait().unwrap().is_none() {
             thread::sleep(Duration::from_secs(15));

@@ -744,9 +744,8 @@ impl Run {
         let number = self.model(grip.file, |file| {
             let number = file.write(grip.mount, now, at, u64::from(len));
             file.touched_by(grip.mount);
-            if excused {
-                file.failed(number);
-            }
+            // It may be lost until an fsync succeeds.
+            file.events[number].shaky |= excused;
             number
         });
         let data: Vec<u8> = (at..at + u64::from(len)).map(|at| pattern(number, at)).collect();
