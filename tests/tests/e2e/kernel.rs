@@ -51,7 +51,7 @@ fn with_tokens(cluster: &mut DevCluster, seed: u64, seconds: u64) -> Command {
 #[test]
 fn random_programs_get_only_results_that_posix_allows() {
     let (mut cluster, mounts) = three_mounts();
-    assert!(programs(&cluster, &mounts, ".", 1, 45).status().unwrap().success());
+    assert!(programs(&cluster, &mounts, ".", 1, 60).status().unwrap().success());
     assert!(with_tokens(&mut cluster, 1_001, 15).status().unwrap().success());
 }
 
