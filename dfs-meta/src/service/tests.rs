@@ -294,6 +294,17 @@ impl World {
     }
 
     async fn report(&self, session: SessionId, report: u64, all: bool, opened: &[InodeId], closed: &[InodeId]) -> bool {
+        self.report_as((CLIENT, session), report, all, opened, closed).await
+    }
+
+    async fn report_as(
+        &self,
+        (peer, session): (NodeName, SessionId),
+        report: u64,
+        all: bool,
+        opened: &[InodeId],
+        closed: &[InodeId],
+    ) -> bool {
         let request = MetaRequest::KeepAlive(KeepAlive {
             panics: None,
             configured: std::collections::BTreeMap::new(),
@@ -307,7 +318,7 @@ impl World {
             keys: dfs_common::KeyRevision(0),
             farthest: None,
         });
-        match self.call(CLIENT, request).await {
+        match self.call(peer, request).await {
             MetaResponse::KeepAlive(answer) => answer.send_all,
             other => panic!("{other:?}"),
         }

@@ -18,6 +18,9 @@ use crate::service::shared::{Shared, not_leader};
 /// How long a mount that renews its leases may take. It gives up on its kernel a second earlier.
 const PATIENCE: Duration = Duration::from_secs(6);
 
+/// The same for a user whose mounts were often silent. It outlasts the leases of a paused mount.
+const SHORT_PATIENCE: Duration = Duration::from_secs(2);
+
 /// A later answer delays the writer as much as a silence.
 const SLOW: Duration = Duration::from_millis(LEASE_OVER_MS);
 
@@ -26,30 +29,41 @@ impl Shared {
     pub(crate) async fn call_back(&self, request: CallbackRequest, time: Duration) -> Result<FileUse> {
         let CallbackRequest { session, inode, kind } = request;
         let began = Instant::now();
-        let until = began + time.min(PATIENCE);
         let term = self.leases(|table, _| table.term())?;
         let users = match kind {
             CallbackKind::DropPages { .. } => self.ask(|reply| Ask::Openers(vec![inode], reply)).await?.concat(),
             CallbackKind::FinishCloses => self.lockers_and_runners(inode),
         };
-        let called = users
+        let call = |other| {
+            Some((
+                Call::new(other, inode, kind),
+                began + time.min(self.patience(other, inode)?),
+            ))
+        };
+        let mut calls: Vec<_> = users
             .into_iter()
-            .filter(|&other| other != session && self.may_call(other, inode));
-        let mut calls: Vec<_> = called.map(|other| Call::new(other, inode, kind)).collect();
+            .filter(|&other| other != session)
+            .filter_map(call)
+            .collect();
         let mut forgotten = self.caching.forgotten.subscribe();
         let mut file_use = FileUse::Closed;
         while !calls.is_empty() {
             let states = self.leases(|table, now_ms| {
                 let is_same_term = table.term() == term;
-                is_same_term.then(|| calls.iter_mut().map(|call| table.call_back(now_ms, call)).collect())
+                is_same_term.then(|| {
+                    calls
+                        .iter_mut()
+                        .map(|(call, _)| table.call_back(now_ms, call))
+                        .collect()
+                })
             })?;
             let states: Vec<CallState> = states.ok_or_else(not_leader)?;
             if states.iter().any(|state| matches!(state, CallState::Queued { .. })) {
                 self.caching.wake();
             }
             let now = Instant::now();
-            let mut next = until;
-            for (call, state) in std::mem::take(&mut calls).into_iter().zip(states) {
+            let mut next = began + PATIENCE;
+            for ((call, until), state) in std::mem::take(&mut calls).into_iter().zip(states) {
                 match state {
                     CallState::Answered(answer) => {
                         file_use = file_use.max(answer);
@@ -59,12 +73,16 @@ impl Shared {
                     }
                     CallState::Absent => {}
                     CallState::Queued { longest_ms } | CallState::Waiting { longest_ms } if now < until => {
-                        next = next.min(now + Duration::from_millis(longest_ms));
-                        calls.push(call);
+                        next = next.min(until).min(now + Duration::from_millis(longest_ms));
+                        calls.push((call, until));
                     }
                     CallState::Silent => self.note_unanswered(call.session(), inode),
                     CallState::Queued { .. } | CallState::Waiting { .. } => {
                         self.note_unanswered(call.session(), inode);
+                        // The caller's own deadline may have left it no time.
+                        if now >= began + SHORT_PATIENCE {
+                            self.silences.note_ignored_callback(call.session());
+                        }
                         file_use = FileUse::Open;
                     }
                 }
@@ -89,15 +107,19 @@ impl Shared {
         self.silences.note(self.user_of(session));
     }
 
-    /// A user's machine may report any inode as open. That must neither show it the file's length
-    /// nor let it delay writers again and again.
-    fn may_call(&self, session: SessionId, inode: InodeId) -> bool {
+    /// How long a session may take. `None`: it is not called. A user's machine may report any inode
+    /// as open. That must neither show it the file's length nor let it delay writers again and again.
+    fn patience(&self, session: SessionId, inode: InodeId) -> Option<Duration> {
         let Some(user) = self.user_of(session) else {
-            return true;
+            return Some(PATIENCE);
         };
         // Only a user who may use the data gets the key.
         let data = self.present(session, &[inode]).pop().and_then(|shown| shown.file);
-        data.is_some_and(|data| !data.key.bytes.is_empty()) && !self.silences.distrust(Some(user))
+        data.filter(|data| !data.key.bytes.is_empty())?;
+        if self.silences.distrust(Some(user)) {
+            return (!self.silences.ignores_callbacks(session)).then_some(SHORT_PATIENCE);
+        }
+        Some(PATIENCE)
     }
 
     /// The sessions that have locks on the file, or run programs from it.

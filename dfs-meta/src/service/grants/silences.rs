@@ -1,12 +1,15 @@
 //! Users whose mounts do not answer recalls. A change of what such a mount has cached must wait
 //! until its leases end. So after three such silences, the user's mounts may cache nothing for a
 //! while. (A laptop that goes to sleep is silent once.)
+//!
+//! Their mappings still need callbacks, or one stalled mount would make the user's healthy ones show
+//! old data. Only a mount that has itself ignored a callback gets none.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use dfs_common::UserId;
+use dfs_common::{SessionId, UserId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -22,6 +25,8 @@ const PENALTY: Duration = Duration::from_mins(1);
 #[derive(Debug, Default)]
 pub(crate) struct Silences {
     users: Mutex<BTreeMap<UserId, (u32, Instant)>>,
+    /// When each last ignored a callback although it renewed its leases.
+    ignoring: Mutex<BTreeMap<SessionId, Instant>>,
     /// Whether any user has reached that number, which is rare.
     any: AtomicBool,
 }
@@ -38,6 +43,17 @@ impl Silences {
         (*count, *last) = (*count + 1, now);
         let any = users.values().any(|(count, _)| *count >= MANY);
         self.any.store(any, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_ignored_callback(&self, session: SessionId) {
+        let (mut ignoring, now) = (self.ignoring.lock(), Instant::now());
+        ignoring.retain(|_, last| now < *last + PENALTY);
+        ignoring.insert(session, now);
+    }
+
+    pub(crate) fn ignores_callbacks(&self, session: SessionId) -> bool {
+        let last = self.ignoring.lock().get(&session).copied();
+        last.is_some_and(|last| Instant::now() < last + PENALTY)
     }
 
     pub(crate) fn are_many(&self) -> bool {

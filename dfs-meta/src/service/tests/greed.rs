@@ -1,7 +1,8 @@
 //! One client cannot stall the leader or its background tasks.
 
 use dfs_common::User;
-use dfs_common::wire::lease::{LeaseRun, WRITE_LEASES_TOGETHER, WriteLeaseRequest};
+use dfs_common::wire::callback::{CallbackDone, CallbackKind, CallbackRequest, FileUse};
+use dfs_common::wire::lease::{GrantOrder, LeaseRun, RecallQuestion, WRITE_LEASES_TOGETHER, WriteLeaseRequest};
 use dfs_common::wire::namespace::READS_MAX;
 use dfs_namespace::command::{CommandKind, Outcome};
 
@@ -100,6 +101,74 @@ async fn the_check_of_many_deep_files_lets_other_tasks_run_and_skips_duplicates(
     let copies = vec![files[0]; WRITE_LEASES_TOGETHER];
     assert!(world.yields(user, files).await > 1);
     assert!(world.yields(user, copies).await <= 1);
+    world.stop().await;
+}
+
+/// Renews the leases of a session, counts its callbacks, and answers them if `answer` is set.
+async fn serve_callbacks(world: &World, (peer, session): (NodeName, SessionId), state: &Mutex<(u32, Option<FileUse>)>) {
+    let (mut run, mut done) = (LeaseRun::default(), 0);
+    loop {
+        let question = RecallQuestion {
+            session,
+            run,
+            done,
+            wait_ms: 200,
+            writing: Vec::new(),
+            last_grant: GrantOrder::default(),
+            holds: None,
+        };
+        let MetaResponse::Recalls(recalls) = world.call(peer, MetaRequest::Recalls(question)).await else {
+            panic!("no recalls");
+        };
+        (run, done) = (recalls.run, recalls.number);
+        for callback in recalls.callbacks {
+            state.lock().0 += 1;
+            let Some(file_use) = state.lock().1 else { continue };
+            let done = CallbackDone {
+                session,
+                term: run.term,
+                number: callback.number,
+                file_use,
+            };
+            world.call(peer, MetaRequest::CallbackDone(done)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_healthy_mount_gets_callbacks_although_others_of_its_user_were_silent() {
+    let world = World::start();
+    world.storage().await;
+    let (writer, (peer, session)) = (world.session().await, world.user_session().await);
+    let inode = world.entry(writer, 1, create_op("mapped")).await;
+    world.report_as((peer, session), 1, true, &[inode], &[]).await;
+    for _ in 0..3 {
+        world.shared.silences.note(dfs_common::UserId::of(peer));
+    }
+    let mount = Mutex::new((0, Some(FileUse::Open)));
+    let call = async || {
+        let kind = CallbackKind::DropPages { length_bytes: Some(9) };
+        let (request, began) = (
+            CallbackRequest {
+                session: writer,
+                inode,
+                kind,
+            },
+            tokio::time::Instant::now(),
+        );
+        world.shared.call_back(request, LONG).await.unwrap();
+        (mount.lock().0, began.elapsed().as_secs())
+    };
+    let calls = async {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert_eq!([call().await, call().await], [(1, 0), (2, 0)]);
+        mount.lock().1 = None;
+        assert_eq!([call().await, call().await], [(3, 2), (3, 0)], "it delays writers once");
+    };
+    tokio::select! {
+        () = serve_callbacks(&world, (peer, session), &mount) => {}
+        () = calls => {}
+    }
     world.stop().await;
 }
 
