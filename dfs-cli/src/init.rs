@@ -121,9 +121,9 @@ pub(crate) fn create_members(
     members: &Members,
     node_file: NodeFile<'_>,
 ) -> anyhow::Result<ClusterConfig> {
-    let mut id = [0_u8; 16];
-    getrandom::fill(&mut id).map_err(|error| anyhow!("no randomness: {error}"))?;
-    let cluster = ClusterId(id);
+    let mut random = [0_u8; 12];
+    getrandom::fill(&mut random).map_err(|error| anyhow!("no randomness: {error}"))?;
+    let cluster = ClusterId::from_random(random);
     let mut file = ClusterConfig::new(cluster, members.named().filter(|(name, _)| name.role != Role::Storage));
     file.byzantine = members.is_byzantine;
     let authority = CertificateAuthority::generate(cluster).context("certificate authority")?;

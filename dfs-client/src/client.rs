@@ -116,6 +116,17 @@ impl Client {
         self.mount().session.root()
     }
 
+    #[must_use]
+    pub fn cluster(&self) -> ClusterId {
+        self.shared.identity.0
+    }
+
+    /// It changes when the cluster has ended the last one.
+    #[must_use]
+    pub fn session(&self) -> dfs_common::SessionId {
+        self.mount().session.id()
+    }
+
     /// The ids that this client speaks for, if it is a mapped host. Callers and owners that it is
     /// given must be translated into those of the cluster.
     #[must_use]

@@ -247,6 +247,31 @@ impl RequestId {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(pub [u8; 16]);
 
+impl ClusterId {
+    /// Ends the ids of clusters whose inodes have a generation. Release aee6836f made ids without
+    /// it, and its NFS handles must stay valid.
+    const MARK: [u8; 4] = *b"dfs2";
+
+    /// The id of a new cluster.
+    #[must_use]
+    pub fn from_random(random: [u8; 12]) -> Self {
+        let mut id = [0; 16];
+        id[..12].copy_from_slice(&random);
+        id[12..].copy_from_slice(&Self::MARK);
+        Self(id)
+    }
+
+    /// The generation of all its inodes. The kernel puts it into NFS handles, and so refuses those
+    /// of another cluster.
+    #[must_use]
+    pub fn generation(self) -> u32 {
+        match self.0 {
+            [a, b, c, d, ..] if self.0.ends_with(&Self::MARK) => u32::from_le_bytes([a, b, c, d]).max(1),
+            _ => 0,
+        }
+    }
+}
+
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))

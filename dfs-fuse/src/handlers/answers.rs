@@ -20,9 +20,6 @@ use crate::restarts::Restarts;
 use crate::stat::StatReply;
 use crate::wal::WalIndexes;
 
-/// Inode numbers are never reused, so one generation is enough.
-pub(super) const GENERATION: Generation = Generation(0);
-
 /// How long the kernel may keep what it learns from setattr, link and create. It takes these
 /// answers even if it was told to drop the inode's attributes before it reads them.
 const OVERRIDES: Duration = Duration::ZERO;
@@ -45,6 +42,7 @@ pub(crate) enum Asker {
 pub(super) struct Answers {
     pub(super) client: Client,
     pub(super) ids: Ids,
+    generation: u32,
     pub(super) directories: Arc<Directories>,
     pub(super) privileged: Arc<PrivilegedFiles>,
     pub(super) names: Arc<Mutex<ShownNames>>,
@@ -57,6 +55,7 @@ impl Answers {
     pub(super) fn new(client: Client, kernel: Arc<Kernel>) -> Self {
         Self {
             ids: Ids::new(client.mapped_host()),
+            generation: client.cluster().generation(),
             client,
             directories: Arc::default(),
             privileged: Arc::default(),
@@ -64,6 +63,15 @@ impl Answers {
             wal: Arc::default(),
             restarts: Arc::default(),
             names: Arc::new(Mutex::new(ShownNames::new(Instant::now()))),
+        }
+    }
+
+    /// Inode numbers are never reused, so one generation is enough for a cluster. The kernel expects
+    /// 0 for the root.
+    pub(super) fn generation(&self, inode: InodeId) -> Generation {
+        match inode {
+            InodeId::ROOT => Generation(0),
+            _ => Generation(self.generation.into()),
         }
     }
 
@@ -76,7 +84,7 @@ impl Answers {
         self.wal.note(place.1, attributes.inode);
         self.note(attributes);
         self.show(Some(place), attributes, |ttl| {
-            reply.entry(&ttl, &self.ids.attr(attributes), GENERATION);
+            reply.entry(&ttl, &self.ids.attr(attributes), self.generation(attributes.inode));
         });
     }
 
@@ -99,7 +107,7 @@ impl Answers {
                 let mut showing = self.client.showing();
                 // Inode 0 is the answer that the kernel may keep.
                 let nothing = convert::dot_attr(InodeId(0));
-                reply.entry(&showing.may_keep_missing(parent, name), &nothing, GENERATION);
+                reply.entry(&showing.may_keep_missing(parent, name), &nothing, Generation(0));
             }
             Err(errno) => reply.error(errno),
         }
@@ -108,7 +116,11 @@ impl Answers {
     /// Answers with an entry that the kernel must look up again.
     pub(super) fn entry_once(&self, reply: ReplyEntry, attributes: &Attributes) {
         self.note(attributes);
-        reply.entry(&OVERRIDES, &self.ids.attr(attributes), GENERATION);
+        reply.entry(
+            &OVERRIDES,
+            &self.ids.attr(attributes),
+            self.generation(attributes.inode),
+        );
     }
 
     pub(super) fn attributes(&self, reply: StatReply, asker: Asker, attributes: &Attributes) {
@@ -181,7 +193,13 @@ impl Answers {
     pub(super) fn created(&self, reply: ReplyCreate, mode: OpenMode, attributes: &Attributes, handle: FileHandleId) {
         self.note(attributes);
         let (handle, flags) = (FileHandle(handle.get()), convert::handle_flags(mode));
-        reply.created(&OVERRIDES, &self.ids.attr(attributes), GENERATION, handle, flags);
+        reply.created(
+            &OVERRIDES,
+            &self.ids.attr(attributes),
+            self.generation(attributes.inode),
+            handle,
+            flags,
+        );
     }
 
     /// Calls `reply` with the time for which the kernel may keep this.

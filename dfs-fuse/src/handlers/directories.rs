@@ -11,7 +11,7 @@ use fuser::{
 };
 
 use super::Handlers;
-use super::answers::{GENERATION, may_keep};
+use super::answers::may_keep;
 use crate::convert;
 use crate::directory::Directories;
 use crate::ids::check_squashed;
@@ -92,7 +92,14 @@ impl Handlers {
             Ok((dots, listing)) => {
                 for (dot, offset, name) in &dots {
                     let attr = convert::dot_attr(*dot);
-                    let _ = reply.add(attr.ino, *offset, name, &Duration::ZERO, &attr, GENERATION);
+                    let _ = reply.add(
+                        attr.ino,
+                        *offset,
+                        name,
+                        &Duration::ZERO,
+                        &attr,
+                        answers.generation(*dot),
+                    );
                 }
                 let mut showing = answers.client.showing();
                 let (now, mut longest) = (Instant::now(), Duration::ZERO);
@@ -122,7 +129,7 @@ impl Handlers {
                         OsStr::from_bytes(name.as_bytes()),
                         &ttl,
                         &attr,
-                        GENERATION,
+                        answers.generation(attributes.inode),
                     ) {
                         break;
                     }
