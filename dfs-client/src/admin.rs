@@ -44,7 +44,7 @@ use tokio::time::Instant;
 
 use crate::conflicts::{self, Paths};
 use crate::leader::{Leader, LeaderSearch};
-use crate::network::{ClientNetwork, bind};
+use crate::network::{ClientNetwork, Transport, bind};
 use reason::Reason;
 pub use retirement::Retirement;
 
@@ -129,11 +129,20 @@ impl AdminClient {
     /// # }
     /// ```
     pub async fn connect(mut config: ClusterConfig, credentials: Credentials, deadline: Duration) -> Result<Self> {
-        let cluster = config.cluster_id()?;
         let endpoint = bind(&mut config, &credentials, None).await?;
-        let network = ClientNetwork::new(endpoint);
+        Self::with(ClientNetwork::new(endpoint), &config, deadline)
+    }
+
+    /// For tests, with servers that are not processes.
+    #[doc(hidden)]
+    pub fn connect_over(config: &ClusterConfig, transport: Arc<dyn Transport>, deadline: Duration) -> Result<Self> {
+        Self::with(ClientNetwork::over(transport), config, deadline)
+    }
+
+    fn with(network: ClientNetwork, config: &ClusterConfig, deadline: Duration) -> Result<Self> {
+        let cluster = config.cluster_id()?;
         let leader =
-            Arc::new(Leader::new(network.clone(), LeaderSearch::new(config.meta_addresses())).in_mode_of(&config));
+            Arc::new(Leader::new(network.clone(), LeaderSearch::new(config.meta_addresses())).in_mode_of(config));
         Ok(Self {
             network,
             leader,

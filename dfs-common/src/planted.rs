@@ -131,6 +131,14 @@ bugs! {
         ChownLeavesBuffer = "a file gets another owner while its bytes are not counted yet";
         TokenLinksAlone = "a token's mount makes a link without asking";
     }
+    /// Bugs in backups, restores and standbys.
+    COPIES {
+        BaseOfOtherCluster = "a standby compares the inode numbers of two clusters";
+        VolumeKept = "a standby keeps a volume where the backup has a plain directory";
+        AttributesTrusted = "a file whose attributes are unchanged counts as unwritten";
+        FinishedRunResumed = "snapshots without a manifest count as an interrupted backup";
+        LinksUnvisited = "a name in an unchanged directory is not counted among its file's links";
+    }
     /// Bugs in Byzantine mode.
     BYZANTINE {
         QuorumOfTwo = "two votes of four are a quorum";

@@ -36,7 +36,7 @@ pub(crate) fn describe(overdue: &Overdue) -> (HealthCode, String, String, &'stat
         }
         Overdue::Standby { seconds } => {
             let state = seconds.map_or_else(
-                || "does not equal any backup: a restore is unfinished, or had problems".to_owned(),
+                || "equals no complete backup: a restore is unfinished or incomplete, or files differ".to_owned(),
                 |it| format!("is {} behind", readable_seconds(it)),
             );
             (

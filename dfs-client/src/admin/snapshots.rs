@@ -119,13 +119,25 @@ impl AdminClient {
 
     /// The data that was written between two snapshots of a volume, as the chains know it.
     pub async fn written_data(&self, since: &Snapshot, until: &Snapshot) -> Result<BTreeSet<DataId>> {
+        self.written_until(since, until.id).await
+    }
+
+    /// The same up to the present.
+    ///
+    /// # Errors
+    /// `StaleInode` or `Unauthorized` from a storage node of protocol 36.
+    pub async fn written_since(&self, since: &Snapshot) -> Result<BTreeSet<DataId>> {
+        self.written_until(since, WrittenQuery::PRESENT).await
+    }
+
+    async fn written_until(&self, since: &Snapshot, until: SnapshotId) -> Result<BTreeSet<DataId>> {
         let (mut table, mut all) = (self.table().await?, BTreeSet::new());
         for chain in table.chains.keys().copied().collect::<Vec<_>>() {
             let mut query = WrittenQuery {
                 chain,
                 volume: since.volume,
                 since: since.id,
-                until: until.id,
+                until,
                 after: None,
             };
             loop {

@@ -93,10 +93,21 @@ pub struct Standby {
     pub target: InodeId,
     /// The backup that the files equal, with its time.
     pub restored: Option<(String, Timestamp)>,
-    /// The backup whose restore has begun. Until it ends, the files are a mixture of both.
+    /// The backup whose restore has begun. Until it ends, the files are a mixture of both. It stays
+    /// after the restore of a backup that lacks files.
     pub restoring: Option<String>,
     /// Health has a finding when the restored backup is older.
     pub max_age_seconds: u32,
+}
+
+impl Standby {
+    /// Whether the backup that it has restored last lacks files.
+    #[must_use]
+    pub fn is_incomplete(&self) -> bool {
+        self.restored
+            .as_ref()
+            .is_some_and(|(id, _)| self.restoring.as_ref() == Some(id))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -188,6 +199,11 @@ pub struct WrittenQuery {
     pub after: Option<ChunkId>,
 }
 
+impl WrittenQuery {
+    /// For `until`. A node of protocol 36 takes it for a removed snapshot.
+    pub const PRESENT: SnapshotId = SnapshotId(u32::MAX);
+}
+
 /// Something that should have happened by now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overdue {
@@ -198,7 +214,7 @@ pub enum Overdue {
         seconds: u32,
         is_complete: bool,
     },
-    /// `None`: no backup has been restored yet.
+    /// `None`: its files equal no complete backup.
     Standby {
         seconds: Option<u32>,
     },
@@ -214,7 +230,8 @@ impl Protection {
     pub fn overdue(&self, snapshots: &[Snapshot], now: Timestamp) -> Vec<Overdue> {
         let age = |time: Timestamp| u32::try_from((now.to_parts().0 - time.to_parts().0).max(0)).unwrap_or(u32::MAX);
         let standby = self.standby.iter().filter_map(|standby| {
-            let seconds = standby.restored.as_ref().map(|(_, time)| age(*time));
+            let whole = standby.restored.as_ref().filter(|_| !standby.is_incomplete());
+            let seconds = whole.map(|(_, time)| age(*time));
             seconds
                 .is_none_or(|seconds| seconds > standby.max_age_seconds)
                 .then_some(Overdue::Standby { seconds })

@@ -76,12 +76,11 @@ fn authorize(peer: NodeName, request: &StorageRequest) -> Result<()> {
         | StorageRequest::DropChunks { .. }
         | StorageRequest::CopyBlocks { .. }
         | StorageRequest::ChunkState { .. } => peer.role == Role::Storage,
-        StorageRequest::Scrub { .. }
-        | StorageRequest::Observe(_)
-        | StorageRequest::SnapshotSpace
-        | StorageRequest::Written(_) => peer.role == Role::Admin,
+        StorageRequest::Scrub { .. } | StorageRequest::Observe(_) | StorageRequest::SnapshotSpace => {
+            peer.role == Role::Admin
+        }
         StorageRequest::Snapshots(_) => peer.role == Role::Meta,
-        StorageRequest::FileRuns { .. } | StorageRequest::Recheck { .. } => {
+        StorageRequest::FileRuns { .. } | StorageRequest::Recheck { .. } | StorageRequest::Written(_) => {
             matches!(peer.role, Role::Client | Role::Admin)
         }
         StorageRequest::FileEnd { .. } => {

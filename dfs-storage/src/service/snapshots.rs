@@ -54,7 +54,7 @@ pub(super) async fn written(node: &Node, query: WrittenQuery) -> Result<StorageR
     let live = node.driver.sessions.snapshots();
     if [query.since, query.until]
         .iter()
-        .any(|&id| live.in_slot(id.slot()) != Some(id))
+        .any(|&id| id != WrittenQuery::PRESENT && live.in_slot(id.slot()) != Some(id))
     {
         return Err(ErrorCode::StaleInode.into());
     }
