@@ -272,6 +272,11 @@ fn remove(place: &Place) -> Outcome {
         }
     };
     change(place, &format!("inherit:{above}"))?;
+    if place.inode()? == InodeId::ROOT && governor(&place.path)? != NO_LIST {
+        return Err(Failure::new(
+            "the list of the cluster's root can be removed only after: dfs upgrade finalize",
+        ));
+    }
     Ok(Code::Ok)
 }
 

@@ -5,6 +5,7 @@ use dfs_common::wire::namespace::{NamespaceChange, SetAccess};
 
 use crate::obstacle::{OpError, OpResult};
 use crate::refusal::Refusal;
+use crate::release::has_protocol_37;
 use crate::store::{self, Rows, keys};
 use crate::transaction::Transaction;
 
@@ -32,6 +33,8 @@ pub(crate) fn set<S: Rows + ?Sized>(
             list.check().map_err(OpError::Answer)?;
             (Some(inode), Some(store::encode(list)?))
         }
+        // Nothing is above the root.
+        SetAccess::Inherit(InodeId::ROOT) if inode == InodeId::ROOT && has_protocol_37(tx.rows)? => (None, None),
         SetAccess::Inherit(from) => (tx.directory(*from)?.guard, None),
         SetAccess::Adopt { from, before } if row.guard == *before => (tx.directory(*from)?.guard, None),
         SetAccess::Adopt { .. } => (row.guard, None),

@@ -32,6 +32,7 @@ for at in bind sub; do
     dfs trash empty $at; dfs trash restore $M/billing/ledger
 done
 fails 'does not show the directory above' dfs acl remove sub
+dfs acl set $M everyone=all; dfs acl remove $M; says 'no access list' dfs acl get $M/billing
 fails 'not the directory of a volume' dfs keys rotate sub/billing
 for command in 'trash empty' 'volume set --bytes 1M' 'keys rotate' 'shred --yes --volume' 'lock break'; do
     fails 'lacks the permission' dfs $command reading
