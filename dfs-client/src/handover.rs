@@ -1,7 +1,7 @@
 //! What a mount passes on to the program that replaces it (docs/internals/client.md).
 //!
 //! The session goes on, so locks and removed files stay. Everything else that the session owns is
-//! made durable or given up, and nothing cached is passed on.
+//! made durable or given up, and no cache is passed on.
 //!
 //! Another release reads this as JSON. So a field is never renamed, and a new one needs a default.
 
@@ -60,6 +60,10 @@ pub(crate) struct FileHandover {
     /// Each with the handle through which it has locked.
     pub(crate) lockers: Vec<(LockOwner, FileHandleId)>,
     pub(crate) decides_locks: bool,
+    /// Pages that the kernel may have mapped, by their offsets. They show which bytes a program has
+    /// changed when the kernel writes them back.
+    #[serde(default)]
+    pub(crate) pages: Vec<(u64, Vec<u8>)>,
 }
 
 impl Handover {

@@ -366,6 +366,8 @@ impl Mount {
     /// it, on whichever mount.
     fn write_back<'a>(self: &'a Arc<Self>, inode: InodeId, locks: &'a FileLocks) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            // The earlier program has not said whose stores its locks have covered.
+            self.wait_for_takeover(|| false).await;
             let holders = {
                 let mut known = locks.known.lock();
                 let mut holders = std::mem::take(&mut known.earlier);

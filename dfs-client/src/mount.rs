@@ -108,6 +108,8 @@ pub(crate) struct Mount {
     pub(crate) allowances: Allowances,
     pub(crate) programs: Mutex<Programs>,
     pub(crate) pages: OnceLock<Arc<dyn PageCache>>,
+    /// The kernel may still have pages from an earlier program.
+    pub(crate) inherits_pages: std::sync::atomic::AtomicBool,
     pub(crate) kernel_pages: KernelPages,
     pub(crate) cache: OnceLock<cached::Cached>,
     /// How often this mount has lost its leases or its holds.
@@ -249,6 +251,7 @@ impl Mount {
             allowances: Allowances::default(),
             programs: Mutex::default(),
             pages: OnceLock::new(),
+            inherits_pages: false.into(),
             cache: OnceLock::new(),
             kernel_pages: KernelPages::default(),
             lapses: AtomicU64::new(0),

@@ -168,11 +168,16 @@ impl Kernel {
 
     /// Waits until the requests that the kernel has queued have reached their handlers.
     async fn requests_arrived(&self) {
+        self.requests_reached(|| self.threads.get_or_init(processes::fuse_threads).clone())
+            .await;
+    }
+
+    async fn requests_reached(&self, threads: impl FnOnce() -> Vec<u32>) {
         let until = Instant::now() + QUEUE_PATIENCE;
         while self.device().is_some_and(|device| has_requests(&device)) && Instant::now() < until {
             sleep(PAUSE).await;
         }
-        for &thread in self.threads.get_or_init(processes::fuse_threads) {
+        for thread in threads() {
             if Some(thread) != processes::own_thread() {
                 processes::has_run(thread).await;
             }
@@ -202,6 +207,10 @@ impl Kernel {
             return;
         };
         file.begin_refresh(count, what.length_bytes);
+        // Reads have piled up while the program was replaced, and its threads may still be starting.
+        if file.is_inherited() {
+            self.requests_reached(processes::fuse_threads).await;
+        }
         let until = Instant::now() + PATIENCE;
         while file.is_busy() && Instant::now() < until {
             sleep(PAUSE).await;

@@ -154,6 +154,17 @@ impl OpenFile {
         state.is_answered = true;
     }
 
+    /// An earlier program has served it, and the kernel may still have any longer length.
+    pub(crate) fn inherit(&self, length_bytes: u64) {
+        self.show(length_bytes);
+        self.0.lock().longest_bytes = u64::MAX;
+    }
+
+    /// Whether the kernel has taken no length from this program yet.
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.0.lock().longest_bytes == u64::MAX
+    }
+
     /// The kernel extends the file to this length by itself, if it is shorter.
     pub(crate) fn extend(&self, end: u64) {
         let mut state = self.0.lock();

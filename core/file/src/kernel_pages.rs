@@ -248,6 +248,28 @@ impl KernelPages {
         }
     }
 
+    /// The latest pages that were read or written after `since`, each with its file and its offset.
+    pub fn latest(
+        &self,
+        since: Ticket,
+        is_wanted: impl Fn(InodeId) -> bool,
+        count: usize,
+    ) -> Vec<(InodeId, u64, Vec<u8>)> {
+        let pages = self.pages.lock();
+        let fitting = pages
+            .iter()
+            .filter(|((inode, _), page)| page.since > since && is_wanted(*inode));
+        let listed =
+            fitting.map(|(&(inode, number), page)| (inode, number * PAGE_SIZE_BYTES as u64, page.content.to_vec()));
+        listed.take(count).collect()
+    }
+
+    /// An earlier program has given the kernel this page. Nobody knows what has changed since.
+    pub fn inherit(&self, inode: InodeId, offset: u64, content: &Bytes, now: History) {
+        let others = ALWAYS_COMPARED;
+        self.read(inode, offset, content, (History { others, ..now }, self.ticket()));
+    }
+
     /// Forgets the pages of this file, because the kernel changes them in a way that is not tracked
     /// here. `length_bytes` is the greatest length that the file had.
     pub fn forget(&self, inode: InodeId, length_bytes: u64) {

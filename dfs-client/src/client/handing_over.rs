@@ -7,6 +7,8 @@ use std::time::Duration;
 use dfs_common::wire::keys::KeyClaim;
 use dfs_common::wire::lease::LEASE_MS;
 use dfs_common::{ErrorCode, FileHandleId, Reason, Result};
+use dfs_file::kernel_pages::Ticket;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Client;
@@ -29,15 +31,19 @@ impl Reason for NotReady {
     }
 }
 
-/// While this exists, the kernel gets no answers that it may keep.
+/// While this exists, the kernel gets no answers that it may keep. It has dropped the mapped pages
+/// that are older than the ticket.
 #[derive(Debug)]
-pub struct Leaving(Client);
+pub struct Leaving(Client, Mutex<Ticket>);
 
 impl Drop for Leaving {
     fn drop(&mut self) {
         self.0.mount().session.stay();
     }
 }
+
+/// Programs wait while these are encoded. Only those of the last moments are needed.
+const PAGES_PASSED_MAX: usize = 256;
 
 /// Well below the time that the earlier program gives a rehearsal.
 const KEYS_PATIENCE: Duration = Duration::from_secs(8);
@@ -76,7 +82,7 @@ impl Client {
     #[doc(hidden)]
     pub async fn prepare_handover(&self) -> Leaving {
         self.mount().session.begin_leaving();
-        let leaving = Leaving(self.clone());
+        let leaving = Leaving(self.clone(), self.mount().kernel_pages.ticket().into());
         tokio::time::sleep(Duration::from_millis(LEASE_MS)).await;
         leaving
     }
@@ -92,6 +98,7 @@ impl Leaving {
             let _ = self.0.handle(id).await;
         }
         let files: Vec<_> = mount.files.lock().open.values().cloned().collect();
+        *self.1.lock() = mount.kernel_pages.ticket();
         if let Some(pages) = mount.pages.get() {
             for file in &files {
                 pages.collect_stores(file, mount.deadline()).await;
@@ -105,6 +112,10 @@ impl Leaving {
     pub async fn hand_over<T>(&self, deadline: Instant, replace: impl AsyncFnOnce(Handover) -> T) -> Result<T> {
         let mount = Arc::clone(self.0.mount());
         let settled = dfs_tasks::spawn(async move {
+            let files: Vec<_> = mount.files.lock().open.values().cloned().collect();
+            for file in &files {
+                mount.publish(file).await;
+            }
             let is_settled = mount.settle(mount.deadline()).await;
             // The first call finds them used, and the second unused.
             mount.return_allowances().await;
@@ -126,11 +137,12 @@ impl Leaving {
         if is_unlocking || all_locks.iter().any(|locks| locks.is_uncertain()) {
             return Err(NotReady::Locking.into());
         }
-        Ok(replace(state_of(mount)).await)
+        let since = *self.1.lock();
+        Ok(replace(state_of(mount, since)).await)
     }
 }
 
-fn state_of(mount: &Mount) -> Handover {
+fn state_of(mount: &Mount, pages_since: Ticket) -> Handover {
     let session = mount.session.state();
     let (handles, next_handle) = {
         let files = mount.files.lock();
@@ -145,6 +157,7 @@ fn state_of(mount: &Mount) -> Handover {
             FileHandover {
                 inode,
                 handles: Vec::new(),
+                pages: Vec::new(),
                 has_error: false,
                 locks: known.as_ref().map(|known| known.table.clone()).unwrap_or_default(),
                 lockers: handle.file.lockers.holders(),
@@ -153,6 +166,13 @@ fn state_of(mount: &Mount) -> Handover {
         });
         file.handles.push((id, handle.mode));
         file.has_error |= has_error(mount, handle);
+    }
+    let is_mappable = |inode| {
+        let mut handles = files.get(&inode).into_iter().flat_map(|file| &file.handles);
+        handles.any(|(_, mode)| mode.read && mode.write)
+    };
+    for (inode, offset, content) in mount.kernel_pages.latest(pages_since, is_mappable, PAGES_PASSED_MAX) {
+        files.entry(inode).and_modify(|file| file.pages.push((offset, content)));
     }
     Handover {
         session,

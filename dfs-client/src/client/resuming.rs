@@ -1,8 +1,9 @@
 //! The new program's side of a [`Handover`].
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use dfs_common::{ErrorCode, Reason, Result, RetryClass};
+use dfs_common::{ErrorCode, InodeId, Reason, Result, RetryClass};
 use futures_util::StreamExt;
 
 use super::Client;
@@ -42,6 +43,7 @@ impl Client {
         for file in &handover.files {
             for (_, mode) in &file.handles {
                 mount.session.hold_new(file.inode);
+                mount.inherits_pages.fetch_or(mode.is_cached(), Ordering::Relaxed);
                 if mode.execute {
                     programs.start(file.inode);
                 }
@@ -84,6 +86,21 @@ impl Client {
         });
         reopened.await;
     }
+
+    /// Nobody knows which pages the kernel has, so it writes back and drops those of all open files.
+    /// Other mounts get no lock of this one until they can see those stores.
+    #[doc(hidden)]
+    pub async fn take_over_pages(&self, inodes: Vec<InodeId>) {
+        let (mount, files) = (self.mount(), futures_util::stream::iter(inodes));
+        let refreshed = files.for_each_concurrent(None, async |inode| {
+            self.refresh_kernel(inode).await;
+            if let Some(file) = mount.open_file(inode) {
+                mount.publish(&file).await;
+            }
+        });
+        refreshed.await;
+        mount.inherits_pages.store(false, Ordering::Relaxed);
+    }
 }
 
 async fn reopen(mount: &Arc<Mount>, handover: &Handover, old: &FileHandover) -> Result<()> {
@@ -102,6 +119,10 @@ async fn reopen(mount: &Arc<Mount>, handover: &Handover, old: &FileHandover) -> 
         if old.handles.iter().any(|(_, mode)| mode.is_cached()) {
             inner.watch_mut().give();
             inner.watch_mut().note_age(0);
+        }
+        for (offset, content) in &old.pages {
+            let (content, now) = (content.clone().into(), inner.history(file.session));
+            mount.kernel_pages.inherit(old.inode, *offset, &content, now);
         }
     }
     for &(id, mode) in &old.handles {

@@ -10,6 +10,7 @@
 //! is held meanwhile, and pages that the kernel writes back are called for in the background.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dfs_common::wire::callback::{Callback, CallbackKind, FileUse};
@@ -26,6 +27,9 @@ const GATHER: Duration = Duration::from_millis(10);
 /// How long a call waits for the releases of closed descriptors, and in which steps.
 const CLOSES_PATIENCE: Duration = Duration::from_secs(2);
 const CLOSES_STEP: Duration = Duration::from_millis(1);
+
+/// How long a recall waits for a new program to take over the kernel. The leader waits longer.
+const TAKEOVER_PATIENCE: Duration = Duration::from_secs(5);
 
 impl Mount {
     /// Waits until no other kernel has pages of the file, and each has this length.
@@ -123,10 +127,20 @@ impl Mount {
         }
     }
 
+    /// A new program gets recalls before it has taken over the kernel's pages. Waits for that, or
+    /// until it `is_ready` for less.
+    pub(crate) async fn wait_for_takeover(&self, is_ready: impl Fn() -> bool) {
+        let until = Instant::now() + TAKEOVER_PATIENCE;
+        while self.inherits_pages.load(Ordering::Relaxed) && !is_ready() && Instant::now() < until {
+            tokio::time::sleep(CLOSES_STEP).await;
+        }
+    }
+
     /// Carries out another mount's callback, and answers it.
     pub(super) async fn answer_callback(&self, run: LeaseRun, Callback { number, inode, kind }: Callback) {
         let file_use = match kind {
             CallbackKind::DropPages { length_bytes } => {
+                self.wait_for_takeover(|| self.pages.get().is_some()).await;
                 if let Some(file) = self.open_file(inode) {
                     file.inner.lock().watch_mut().called_back();
                 }

@@ -41,13 +41,12 @@ impl Handlers {
             }
             let length_bytes = self.client.open_length(inode);
             if let Some((file, length_bytes)) = answers.kernel.files.get(inode).zip(length_bytes) {
-                file.show(length_bytes);
+                file.inherit(length_bytes);
             }
         }
     }
 
-    /// Takes up the calls that wait for locks. Nobody knows which pages the kernel has, so it drops
-    /// those of all open files.
+    /// Takes up the calls that wait for locks, and the kernel's pages.
     pub(crate) fn go_on(&self, handover: &Handover, device: &Arc<File>) {
         for &call in &handover.handlers.lock_calls {
             let device = Arc::downgrade(device);
@@ -57,10 +56,11 @@ impl Handlers {
                 }
             });
         }
-        for (inode, _) in handover.client.files() {
-            let client = self.client.clone();
-            let refresh = async move { client.refresh_kernel(inode).await };
-            self.requests.within(|| dfs_tasks::spawn(refresh));
-        }
+        let (client, inodes) = (
+            self.client.clone(),
+            handover.client.files().map(|(inode, _)| inode).collect(),
+        );
+        self.requests
+            .within(|| dfs_tasks::spawn(async move { client.take_over_pages(inodes).await }));
     }
 }

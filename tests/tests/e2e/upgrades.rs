@@ -10,6 +10,13 @@ fn a_mount_is_replaced_under_its_programs() {
 }
 
 #[test]
+fn the_pages_of_a_mount_stay_current_while_it_is_replaced() {
+    let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/upgrade/pages.py");
+    let text = format!("mkdir two; dfs mount two; python3 -B {driver} $M $L/two");
+    crate::administration::script(&DevCluster::up(), &text);
+}
+
+#[test]
 #[ignore = "long: cargo xtask long upgrade"]
 fn postgresql_goes_on_while_its_mount_is_replaced() {
     script(&DevCluster::up_on_disk(), "../upgrade/postgresql");
