@@ -207,7 +207,8 @@ impl Kernel {
             return;
         };
         file.begin_refresh(count, what.length_bytes);
-        // Reads have piled up while the program was replaced, and its threads may still be starting.
+        // Reads have piled up while the program was replaced, and its threads may still be
+        // starting.
         if file.is_inherited() {
             self.requests_reached(processes::fuse_threads).await;
         }

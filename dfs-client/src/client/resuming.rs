@@ -87,8 +87,8 @@ impl Client {
         reopened.await;
     }
 
-    /// Nobody knows which pages the kernel has, so it writes back and drops those of all open files.
-    /// Other mounts get no lock of this one until they can see those stores.
+    /// Nobody knows which pages the kernel has, so it writes back and drops those of all open
+    /// files. Other mounts get no lock of this one until they can see those stores.
     #[doc(hidden)]
     pub async fn take_over_pages(&self, inodes: Vec<InodeId>) {
         let (mount, files) = (self.mount(), futures_util::stream::iter(inodes));

@@ -66,8 +66,8 @@ impl Answers {
         }
     }
 
-    /// Inode numbers are never reused, so one generation is enough for a cluster. The kernel expects
-    /// 0 for the root.
+    /// Inode numbers are never reused, so one generation is enough for a cluster. The kernel
+    /// expects 0 for the root.
     pub(super) fn generation(&self, inode: InodeId) -> Generation {
         match inode {
             InodeId::ROOT => Generation(0),

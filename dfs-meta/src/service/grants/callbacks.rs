@@ -108,7 +108,8 @@ impl Shared {
     }
 
     /// How long a session may take. `None`: it is not called. A user's machine may report any inode
-    /// as open. That must neither show it the file's length nor let it delay writers again and again.
+    /// as open. That must neither show it the file's length nor let it delay writers again and
+    /// again.
     fn patience(&self, session: SessionId, inode: InodeId) -> Option<Duration> {
         let Some(user) = self.user_of(session) else {
             return Some(PATIENCE);

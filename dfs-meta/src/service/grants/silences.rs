@@ -2,8 +2,8 @@
 //! until its leases end. So after three such silences, the user's mounts may cache nothing for a
 //! while. (A laptop that goes to sleep is silent once.)
 //!
-//! Their mappings still need callbacks, or one stalled mount would make the user's healthy ones show
-//! old data. Only a mount that has itself ignored a callback gets none.
+//! Their mappings still need callbacks, or one stalled mount would make the user's healthy ones
+//! show old data. Only a mount that has itself ignored a callback gets none.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
