@@ -1,14 +1,19 @@
 //! Delivers events to NATS JetStream.
 //!
-//! Many messages are in flight, and any of them can be lost. So each names the one before it, and
-//! the broker refuses it unless that is its last. A stream therefore never has an event without
-//! those before it. The broker drops repeated messages by their ids.
+//! A stream must never have an event without those before it, and any message can be lost. So the
+//! messages in flight form a chain: each names the one before it, and the broker refuses it unless
+//! that is its last. The broker drops repeated messages by their ids.
+//!
+//! A replicated stream gets one message at a time instead. It cannot refuse one safely: version
+//! 2.10 then calls the repetition a duplicate, and version 2.15 stops the stream.
 
+use std::error::Error as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use async_nats::jetstream::context::{GetStreamByNameErrorKind, PublishErrorKind};
+use async_nats::jetstream::context::{GetStreamByNameErrorKind, PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
+use async_nats::jetstream::publish::PublishAck;
 use async_nats::jetstream::{self, stream};
 use async_nats::{ConnectErrorKind, ConnectOptions, ServerAddr};
 
@@ -26,6 +31,62 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// How long a stream that is created here remembers ids: longer than most outages of an exporter.
 const DUPLICATE_WINDOW: Duration = Duration::from_mins(10);
 
+/// A message whose id the broker remembers may still be on its way into the stream for this long.
+const SETTLING: Duration = Duration::from_millis(500);
+
+/// JetStream's code for "duplicate message id is in process".
+const ID_IN_PROCESS: u64 = 10_158;
+
+/// The ids that one event tries before the failure is reported.
+const IDS_MAX: u32 = 10;
+
+enum Answer {
+    Stored,
+    /// The message before it is not the stream's last.
+    Refused,
+    /// The broker knows its id, but has not stored it, as after a change of its leader.
+    Remembered,
+}
+
+fn read(answer: Result<PublishAck, PublishError>) -> Result<Answer, PublishError> {
+    let is_in_process = |error: &PublishError| {
+        let cause = error
+            .source()
+            .and_then(|cause| cause.downcast_ref::<jetstream::Error>());
+        cause.is_some_and(|cause| cause.error_code().0 == ID_IN_PROCESS)
+    };
+    match answer {
+        Ok(stored) if stored.sequence > 0 => Ok(Answer::Stored),
+        Ok(_) => Ok(Answer::Remembered),
+        Err(error) if error.kind() == PublishErrorKind::WrongLastMessageId => Ok(Answer::Refused),
+        Err(error) if is_in_process(&error) => Ok(Answer::Remembered),
+        Err(error) => Err(error),
+    }
+}
+
+fn unstored(error: impl std::fmt::Display) -> anyhow::Error {
+    anyhow!("NATS has not stored an event: {error}")
+}
+
+struct Connection {
+    context: jetstream::Context,
+    /// The stream of the subject, until it is found to have replicas.
+    single_stream: Option<String>,
+}
+
+impl Connection {
+    /// It asks each time, because a stream can get replicas while it is used.
+    async fn takes_chains(&mut self) -> bool {
+        if let Some(name) = &self.single_stream {
+            let found = self.context.get_stream(name).await;
+            if !found.is_ok_and(|it| it.cached_info().config.num_replicas <= 1) {
+                self.single_stream = None;
+            }
+        }
+        self.single_stream.is_some()
+    }
+}
+
 pub(super) struct Nats {
     servers: Vec<ServerAddr>,
     options: ConnectOptions,
@@ -34,7 +95,7 @@ pub(super) struct Nats {
     stream: String,
     /// Begins the id of each message.
     origin: String,
-    connection: Option<jetstream::Context>,
+    connection: Option<Connection>,
     /// It shrinks while others publish to the same stream, which breaks every chain of messages.
     window: usize,
 }
@@ -103,7 +164,7 @@ impl Nats {
         Ok(nats)
     }
 
-    async fn connect(&self) -> anyhow::Result<jetstream::Context> {
+    async fn connect(&self) -> anyhow::Result<Connection> {
         let client = self
             .options
             .clone()
@@ -112,8 +173,8 @@ impl Nats {
             .context("NATS cannot be used")?;
         let mut context = jetstream::new(client);
         context.set_timeout(PATIENCE);
-        match context.stream_by_subject(&self.subject).await {
-            Ok(_) => {}
+        let stream = match context.stream_by_subject(&self.subject).await {
+            Ok(name) => name,
             Err(error) if error.kind() == GetStreamByNameErrorKind::NotFound => {
                 let config = stream::Config {
                     name: self.stream.clone(),
@@ -132,49 +193,88 @@ impl Nats {
                     "created stream {} for {}, without limits",
                     self.stream, self.subject
                 ));
+                self.stream.clone()
             }
             Err(error) => return Err(error).context("JetStream does not answer; the server needs --jetstream"),
-        }
-        Ok(context)
+        };
+        Ok(Connection {
+            context,
+            single_stream: Some(stream),
+        })
     }
 
     /// Publishes the first lines, and removes from `lines` those that the broker has stored.
     pub(super) async fn publish(&mut self, lines: &mut &[Line]) -> anyhow::Result<()> {
-        let connection = match self.connection.take() {
+        let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect().await?,
         };
-        let failed = |error| anyhow!("NATS has not stored an event: {error}");
-        let (mut answers, mut before) = (Vec::new(), None);
-        for line in lines.iter().take(self.window) {
-            let id = format!("{}-{}", self.origin, line.id);
-            let mut message = PublishMessage::build()
-                .payload(line.json.clone().into())
-                .message_id(&id);
-            if let Some(before) = before.replace(id) {
-                message = message.expected_last_message_id(before);
-            }
-            answers.push(
-                connection
-                    .send_publish(self.subject.clone(), message)
-                    .await
-                    .map_err(failed)?,
-            );
+        let (before, count) = (lines.len(), lines.len().min(self.window));
+        if count > 1 && connection.takes_chains().await {
+            self.publish_chain(&connection.context, lines, count).await?;
+        } else if let Some((first, rest)) = lines.split_first() {
+            self.publish_alone(&connection.context, first).await?;
+            *lines = rest;
         }
-        self.window = (2 * self.window).min(WINDOW_MAX);
-        for (stored, answer) in answers.into_iter().enumerate() {
-            match answer.await {
-                Ok(_) => *lines = &lines[1..],
-                Err(error) if error.kind() == PublishErrorKind::WrongLastMessageId => {
-                    self.window = stored.max(1);
-                    break;
-                }
-                Err(error) => return Err(failed(error)),
-            }
-        }
+        let stored = before - lines.len();
+        self.window = if stored == count {
+            (2 * self.window).min(WINDOW_MAX)
+        } else {
+            stored.max(1)
+        };
         self.connection = Some(connection);
         Ok(())
     }
+
+    fn id(&self, line: &Line) -> String {
+        format!("{}-{}", self.origin, line.id)
+    }
+
+    async fn publish_chain(
+        &self,
+        context: &jetstream::Context,
+        lines: &mut &[Line],
+        count: usize,
+    ) -> anyhow::Result<()> {
+        let (mut answers, mut before) = (Vec::new(), None);
+        for line in lines.iter().take(count) {
+            let mut message = message(line, &self.id(line));
+            if let Some(before) = before.replace(self.id(line)) {
+                message = message.expected_last_message_id(before);
+            }
+            let sent = context.send_publish(self.subject.clone(), message).await;
+            answers.push(sent.map_err(unstored)?);
+        }
+        for answer in answers {
+            match read(answer.await).map_err(unstored)? {
+                Answer::Stored => *lines = &lines[1..],
+                Answer::Refused | Answer::Remembered => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// An id that stays remembered is spent, and the event gets another.
+    async fn publish_alone(&self, context: &jetstream::Context, line: &Line) -> anyhow::Result<()> {
+        let usual = self.id(line);
+        let others = (1..IDS_MAX).map(|number| format!("{usual}.{number}"));
+        for id in std::iter::once(usual.clone()).chain(others) {
+            for pause in [Duration::ZERO, SETTLING] {
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
+                }
+                let sent = context.send_publish(self.subject.clone(), message(line, &id)).await;
+                if let Answer::Stored = read(sent.map_err(unstored)?.await).map_err(unstored)? {
+                    return Ok(());
+                }
+            }
+        }
+        Err(unstored("it calls every message a duplicate"))
+    }
+}
+
+fn message(line: &Line, id: &str) -> PublishMessage {
+    PublishMessage::build().payload(line.json.clone().into()).message_id(id)
 }
 
 pub(super) fn is_refusal(error: &anyhow::Error) -> bool {
