@@ -40,7 +40,11 @@ impl SimulatedService {
     ) -> Result<Self> {
         let cluster = ClusterId([4; 16]);
         let clock = Arc::new(Clock::simulated(tokio::time::Instant::now()).started_at(date));
-        let state = Arc::new(Applied::open(Arc::new(MemoryStore::default()), PlainHash, cluster)?);
+        let state = Arc::new(Applied::open(
+            Arc::new(MemoryStore::default()),
+            PlainHash(cluster),
+            cluster,
+        )?);
         let members = (1..=MEMBERS as u16).map(|id| (MetaId(id.into()), SocketAddr::from(([127, 0, 0, 1], id))));
         let group = (Mode::Byzantine, members.collect());
         let machine = Arc::new(Observed::new(

@@ -31,14 +31,15 @@ use super::shared::{Applied, LongReads, Shared, StorageCaller};
 
 const ME: MetaId = MetaId(1);
 
-/// Without a key, so that every run stores names in the same order.
-pub(super) struct PlainHash;
+/// Without a secret key, so that every run stores names in the same order. As with a real key, two
+/// clusters order them differently.
+pub(super) struct PlainHash(pub(super) ClusterId);
 
 impl NameHash for PlainHash {
     fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {
         let mut hash = [0; 16];
         let mut hasher = blake3::Hasher::new();
-        hasher.update(&parent.0.to_le_bytes()).update(name);
+        hasher.update(&self.0.0).update(&parent.0.to_le_bytes()).update(name);
         hasher.finalize_xof().fill(&mut hash);
         hash
     }
@@ -185,7 +186,7 @@ impl SoloService {
         let clock = Arc::new(clock.started_at(date));
         let state = Arc::new(Applied::open(
             Arc::new(MemoryStore::default()),
-            PlainHash,
+            PlainHash(setup.cluster),
             setup.cluster,
         )?);
         let machine = Observed::new(
