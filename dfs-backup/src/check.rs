@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::error::{Error, Fault, Result};
-use crate::format::{BlobRef, PackId, Totals};
+use crate::error::{Error, Fault, Result, unless_damaged};
+use crate::format::{BlobRef, Manifest, PackId, Totals};
 use crate::pack::{self, Table};
 use crate::reachable::{Blobs, Holder, mark};
-use crate::repository::Repository;
+use crate::repository::{PackInfo, Repository};
 use crate::tally::Tally;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +51,30 @@ async fn bad_blobs(
     Ok(needed.filter(|&blob| !opens(blob)).collect())
 }
 
+/// Whether the packs that a backup needs are there, and those that were written since have its
+/// blobs.
+pub(crate) async fn is_intact(repository: &Repository, manifest: &Manifest, packs: &[PackInfo]) -> Result<bool> {
+    /// The store has a clock of its own.
+    const SKEW_MS: i64 = 3_600_000;
+    let mut needed = Blobs::default();
+    if !mark(repository, manifest, &mut needed, |_, _| {}).await?.is_empty() {
+        return Ok(false);
+    }
+    for &id in needed.0.keys() {
+        let Some(pack) = PackInfo::find(packs, id) else {
+            return Ok(false);
+        };
+        if pack.modified_ms + SKEW_MS > manifest.time.nanos / 1_000_000 {
+            repository.forget_table(id);
+            let lost = bad_blobs(repository, &needed, (id, pack.size), Depth::Structure).await;
+            if unless_damaged(lost)?.is_none_or(|lost| !lost.is_empty()) {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
 /// The tally gets a problem for each file that a backup has lost.
 pub async fn check(repository: &Repository, depth: Depth, tally: &Tally) -> Result<CheckReport> {
     let (manifests, mut errors) = repository.manifests().await?;
@@ -59,11 +83,12 @@ pub async fn check(repository: &Repository, depth: Depth, tally: &Tally) -> Resu
     for manifest in &manifests {
         errors.extend(mark(repository, manifest, &mut needed, |_, _| {}).await?);
     }
-    let sizes: std::collections::BTreeMap<PackId, u64> = repository.packs().await?.into_iter().collect();
+    let packs = repository.packs().await?;
     let mut bytes = 0;
     for &pack in needed.0.keys() {
-        let found = match sizes.get(&pack) {
-            Some(&size) => bad_blobs(repository, &needed, (pack, size), depth).await,
+        let size = PackInfo::find(&packs, pack).map(|it| it.size);
+        let found = match size {
+            Some(size) => bad_blobs(repository, &needed, (pack, size), depth).await,
             None => Err(Error::Damaged {
                 object: pack.to_string(),
                 fault: Fault::Missing,
@@ -79,7 +104,7 @@ pub async fn check(repository: &Repository, depth: Depth, tally: &Tally) -> Resu
             bad.insert(blob);
         }
         errors.extend(error);
-        let size = sizes.get(&pack).copied().unwrap_or(0);
+        let size = size.unwrap_or(0);
         bytes += size;
         tally.advance(Totals {
             entries: 1,

@@ -20,6 +20,10 @@ impl<T: Send + 'static> Job<T> {
         Self::Running(AbortOnDropHandle::new(tokio::spawn(work)))
     }
 
+    pub(crate) fn has_ended(&self) -> bool {
+        !matches!(self, Self::Running(task) if !task.is_finished())
+    }
+
     pub(crate) async fn finish(self) -> Result<T> {
         match self {
             Self::Running(task) => task.await.map_err(|_| ErrorCode::Internal)?,

@@ -3,6 +3,7 @@
 use std::io;
 
 use dfs_common::{ErrorCode, RetryClass};
+use rustix::io::Errno;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -18,16 +19,26 @@ pub enum Error {
     WrongPassphrase(String),
     #[error("{object} has format {found}, which is newer than this program's; use a newer one")]
     Newer { object: String, found: u32 },
+    #[error("there are {0} problems, so the rest is not tried")]
+    TooManyProblems(usize),
     #[error("{object} {fault}")]
     Damaged { object: String, fault: Fault },
     #[error("{url} failed: {reason}")]
     Store { url: String, reason: String },
     #[error("the repository is in use by {0}; try again when that has ended")]
     Locked(String),
-    #[error("this program could not renew its lock on the repository in time; run it again")]
+    #[error("this program has lost its lock on the repository, because the store was too slow; run it again")]
     LockLost,
-    #[error("it exists already; to replace it, add --overwrite")]
-    Exists,
+    #[error("{0} was removed or replaced during the backup, which therefore does not count; run it again")]
+    Vanished(String),
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("another volume is there, which stays as it is")]
+    OtherVolume,
+    #[error("cannot be read: {0}")]
+    Source(io::Error),
+    #[error("cannot be read in the target: {0}")]
+    ReadBack(io::Error),
     #[error("{0}")]
     Unrestorable(String),
     #[error(transparent)]
@@ -36,6 +47,17 @@ pub enum Error {
     Crypto(#[from] dfs_crypto::CryptoError),
     #[error(transparent)]
     Io(#[from] io::Error),
+}
+
+/// Why a copy leaves a name of its target as it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error("it exists already; to replace it, add --overwrite")]
+    Exists,
+    #[error("is a directory in the target, but not in the source; remove it there")]
+    Directory,
+    #[error("is different in the target, and is left as it is there; to replace it: --overwrite")]
+    Changed,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,19 +76,38 @@ impl Error {
         }
     }
 
+    /// As it reads after the path that it concerns.
+    pub fn for_path(self) -> String {
+        match self {
+            Self::Cluster(error) if !error.detail.is_empty() => error.detail,
+            Self::Io(error) => format!("cannot be written to the target: {error}"),
+            error => error.to_string(),
+        }
+    }
+
     /// Whether it concerns one file, so that the work goes on with the others.
     pub(crate) fn is_local(&self) -> bool {
-        use io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+        use Errno as E;
+        const GENERAL: [Errno; 7] = [
+            E::NOSPC,
+            E::DQUOT,
+            E::ROFS,
+            E::IO,
+            E::NOTCONN,
+            E::TIMEDOUT,
+            E::CONNABORTED,
+        ];
         match self {
-            Self::Damaged { .. } | Self::Exists | Self::Unrestorable(_) => true,
+            Self::Damaged { .. } | Self::Refused(_) | Self::OtherVolume | Self::Unrestorable(_) => true,
+            Self::Source(error) | Self::ReadBack(error) => Errno::from_io_error(error) != Some(E::NOTCONN),
             Self::Cluster(error) => {
                 let is_general = matches!(
                     error.code,
                     ErrorCode::NoSpace | ErrorCode::ReadOnly | ErrorCode::Unauthorized | ErrorCode::StaleInode
                 );
-                error.retry_class() == RetryClass::Fatal && !is_general
+                error.retry_class() == RetryClass::Fatal && !is_general && !error.code.is_lockout()
             }
-            Self::Io(error) => !matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem),
+            Self::Io(error) => !Errno::from_io_error(error).is_some_and(|errno| GENERAL.contains(&errno)),
             _ => false,
         }
     }
@@ -75,15 +116,18 @@ impl Error {
         matches!(self, Self::Cluster(error) if error.code == ErrorCode::Exists)
             || matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::AlreadyExists)
     }
+}
 
-    pub(crate) fn is_absent(&self) -> bool {
-        matches!(self, Self::Cluster(error) if error.code == ErrorCode::NotFound)
-            || matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::NotFound)
+/// `None` for an object of the repository that is damaged or missing.
+pub(crate) fn unless_damaged<T>(outcome: Result<T>) -> Result<Option<T>> {
+    match outcome {
+        Err(Error::Damaged { .. }) => Ok(None),
+        outcome => outcome.map(Some),
     }
 }
 
-impl From<rustix::io::Errno> for Error {
-    fn from(errno: rustix::io::Errno) -> Self {
+impl From<Errno> for Error {
+    fn from(errno: Errno) -> Self {
         Self::Io(errno.into())
     }
 }

@@ -148,10 +148,6 @@ impl Node {
         }
     }
 
-    pub(crate) fn guard(&self) -> Option<InodeId> {
-        self.access.as_ref().map(|(guard, _)| *guard)
-    }
-
     pub(crate) fn is_same_inode(&self, other: &Self) -> bool {
         self.inode.original() == other.inode.original()
             && std::mem::discriminant(&self.body) == std::mem::discriminant(&other.body)

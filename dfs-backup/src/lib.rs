@@ -1,17 +1,23 @@
-//! Backups of snapshots in a directory or in S3, and restores (docs/guides/backup.md).
+//! Backups of snapshots in a directory or in S3 (docs/guides/backup.md), and the copier behind
+//! restores, standbys and imports.
 //!
 //! A [`Repository`] is a set of sealed packs, and a manifest for each backup. A manifest refers to
 //! a whole tree, which shares with earlier ones what has not changed. It is written last, so an
 //! interruption harms no backup.
 
+mod changes;
 mod check;
-mod compare;
+mod cluster;
+pub mod copy;
 mod create;
 mod crew;
 mod destination;
+mod diff;
 mod error;
 pub mod format;
+mod local;
 mod lock;
+mod moves;
 mod pack;
 mod packer;
 mod principals;
@@ -21,21 +27,25 @@ mod repository;
 mod restore;
 mod snapshots;
 mod source;
+mod standby;
 mod store;
 mod tally;
 #[cfg(test)]
 mod tests;
 
 pub use check::{CheckReport, Depth, check};
-pub use compare::compare;
+pub use cluster::Cluster;
 pub use create::{Backup, Base, Made};
-pub use destination::{Directory, Reach, cluster_directory, local_directory};
+pub use destination::{LocalTarget, Owners};
+pub use diff::{Difference, diff};
 pub use error::{Error, Result};
+pub use local::Excluded;
 pub use principals::{Principalship, restore_principals};
 pub use prune::{PruneReport, Pruning, prune};
 pub use repository::Repository;
-pub use restore::{Existing, Restore};
-pub use snapshots::{Difference, Patience, diff, inventory, make_snapshots};
-pub use source::{Cluster, Source};
+pub use restore::{BackupRestore, SnapshotRestore, Target};
+pub use snapshots::{Patience, inventory, make_snapshots};
+pub use source::{Holes, LocalSource};
+pub use standby::{Due, Follower};
 pub use store::Location;
 pub use tally::{Problem, Tally};

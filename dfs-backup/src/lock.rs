@@ -56,6 +56,7 @@ impl Owner {
 
 #[derive(Debug)]
 pub(crate) struct Lock {
+    name: String,
     /// The wall clock, because it goes on while a machine is suspended.
     renewed: Arc<Mutex<SystemTime>>,
 }
@@ -74,6 +75,7 @@ impl Lock {
         let (owner, random) = (Owner::new(purpose), fresh_secret()?);
         let name = format!("locks/{}", hex::encode(&random[..8]));
         let lock = Self {
+            name: name.clone(),
             renewed: Arc::new(Mutex::new(SystemTime::now())),
         };
         for attempt in 1..=ATTEMPTS {
@@ -104,13 +106,29 @@ impl Lock {
     pub(crate) fn check(&self) -> Result<()> {
         is_fresh(*self.renewed.lock()).then_some(()).ok_or(Error::LockLost)
     }
+
+    /// Fails if a rival may have taken it for stale at any time so far.
+    pub(crate) async fn confirm(&self, repository: &Repository) -> Result<()> {
+        if !repository.store.has(&self.name).await? {
+            return Err(Error::LockLost);
+        }
+        self.check()
+    }
 }
 
 async fn renew(repository: Arc<Repository>, name: String, owner: Owner, renewed: Arc<Mutex<SystemTime>>) -> Result<()> {
     loop {
         tokio::time::sleep(RENEW_EVERY).await;
         let began = SystemTime::now();
-        let stored = repository.put_sealed(&name, &owner).await;
+        let stored = match repository.store.has(&name).await {
+            Ok(true) => repository.put_sealed(&name, &owner).await,
+            // Storing it again would hide that a rival has removed it.
+            Ok(false) => {
+                *renewed.lock() = SystemTime::UNIX_EPOCH;
+                return Ok(());
+            }
+            Err(error) => Err(error),
+        };
         let mut renewed = renewed.lock();
         if !is_fresh(*renewed) {
             return Ok(());

@@ -5,7 +5,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use dfs_common::InodeId;
@@ -17,7 +16,7 @@ use crate::crew::Job;
 use crate::error::{Error, Result};
 use crate::format::{BlobRef, PackId, Piece};
 use crate::pack;
-use crate::repository::Repository;
+use crate::repository::{PackInfo, Repository};
 
 const PACK_BYTES: usize = 16 << 20;
 const PACK_BLOBS: usize = 8_192;
@@ -25,6 +24,9 @@ const PACK_PIECES: usize = 65_536;
 const UPLOADS: usize = 2;
 
 pub(crate) type RunTag = [u8; 6];
+
+/// Pieces by their inode and index.
+pub(crate) type Uploaded = HashMap<(InodeId, u64), Piece>;
 
 /// A piece of a file within a blob: its inode, index, offset and length.
 pub(crate) type Part = (InodeId, u64, u32, u32);
@@ -48,6 +50,8 @@ enum Kind {
 struct Packs {
     open: [Option<Open>; 2],
     uploads: VecDeque<Job<()>>,
+    /// With their sizes.
+    added: Vec<(PackId, u64)>,
 }
 
 #[derive(Debug)]
@@ -55,7 +59,6 @@ pub(crate) struct Packer {
     repository: Arc<Repository>,
     run: RunTag,
     packs: Mutex<Packs>,
-    added_bytes: AtomicU64,
 }
 
 impl Packer {
@@ -64,20 +67,13 @@ impl Packer {
             repository,
             run,
             packs: Mutex::default(),
-            added_bytes: AtomicU64::new(0),
         }
     }
 
     /// The pieces that earlier attempts of this run have uploaded.
-    pub(crate) async fn uploaded(&self) -> Result<HashMap<(InodeId, u64), Piece>> {
+    pub(crate) async fn uploaded(&self, packs: &[PackInfo]) -> Result<Uploaded> {
         let mut found = HashMap::new();
-        for (pack, _) in self
-            .repository
-            .packs()
-            .await?
-            .into_iter()
-            .filter(|(pack, _)| pack.0.starts_with(&self.run))
-        {
+        for pack in packs.iter().map(|it| it.id).filter(|id| id.0.starts_with(&self.run)) {
             let read = async {
                 let number = self.repository.table(pack).await?.count().saturating_sub(1);
                 self.repository
@@ -162,8 +158,7 @@ impl Packer {
         self.append(&mut open, &pieces)?;
         let (id, repository) = (open.id, Arc::clone(&self.repository));
         let parts = pack::assemble(&repository.sealer, id, open.blobs)?;
-        self.added_bytes
-            .fetch_add(parts.iter().map(|part| part.len() as u64).sum(), Ordering::Relaxed);
+        packs.added.push((id, parts.iter().map(|part| part.len() as u64).sum()));
         if packs.uploads.len() >= UPLOADS
             && let Some(oldest) = packs.uploads.pop_front()
         {
@@ -175,8 +170,8 @@ impl Packer {
         Ok(())
     }
 
-    /// Returns how many bytes it has uploaded in all.
-    pub(crate) async fn finish(&self) -> Result<u64> {
+    /// Returns the packs that it has uploaded, with their sizes.
+    pub(crate) async fn finish(&self) -> Result<Vec<(PackId, u64)>> {
         let mut packs = self.packs.lock().await;
         for open in std::mem::take(&mut packs.open).into_iter().flatten() {
             self.upload(&mut packs, open).await?;
@@ -184,6 +179,6 @@ impl Packer {
         while let Some(upload) = packs.uploads.pop_front() {
             upload.finish().await?;
         }
-        Ok(self.added_bytes.load(Ordering::Relaxed))
+        Ok(std::mem::take(&mut packs.added))
     }
 }

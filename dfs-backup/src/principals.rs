@@ -5,6 +5,8 @@ use dfs_client::AdminClient;
 use dfs_common::{Principal, PrincipalChange, Principals, Standing};
 
 use crate::error::{Error, Result};
+use crate::format::Manifest;
+use crate::repository::Repository;
 use crate::tally::Tally;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,11 +43,18 @@ fn of_roster(wanted: &Principals, present: &Principals, how: Principalship) -> [
 
 /// Returns how many principals it has added.
 pub async fn restore_principals(
+    (repository, manifest): (&Repository, &Manifest),
     admin: &AdminClient,
-    wanted: &Principals,
     how: Principalship,
     tally: &Tally,
 ) -> Result<usize> {
+    let wanted = &match repository.principals(manifest).await {
+        Err(error @ Error::Damaged { .. }) => {
+            tally.report("(the users)".to_owned(), error.to_string());
+            return Ok(0);
+        }
+        wanted => wanted?,
+    };
     let present = admin.principals().await?;
     let [mut changes, last] = of_roster(wanted, &present, how);
     for Principal {
@@ -80,8 +89,16 @@ pub async fn restore_principals(
             (Some(_), _) => {}
         }
     }
-    let mut added = 0;
-    for change in changes.into_iter().chain(last) {
+    // The last administrator can lose that role only after another has got it.
+    let (mut added, mut refused) = (0, Vec::new());
+    for change in changes {
+        match admin.change_principals(change.clone()).await.map_err(Error::from) {
+            Ok(id) => added += usize::from(id.is_some()),
+            Err(error) if error.is_local() => refused.push(change),
+            Err(error) => return Err(error),
+        }
+    }
+    for change in refused.into_iter().chain(last) {
         match admin.change_principals(change).await.map_err(Error::from) {
             Ok(id) => added += usize::from(id.is_some()),
             Err(error) if error.is_local() => tally.report("users".to_owned(), error.to_string()),

@@ -14,7 +14,7 @@ use crate::format::{BlobRef, Manifest, PackId};
 use crate::lock::Lock;
 use crate::pack::{self, Table};
 use crate::reachable::{Blobs, mark};
-use crate::repository::Repository;
+use crate::repository::{PackInfo, Repository};
 
 /// A pack is written again if less of it is needed.
 const NEEDED_PERCENT: u64 = 70;
@@ -113,7 +113,7 @@ pub async fn prune(repository: &Arc<Repository>, pruning: &Pruning) -> Result<Pr
         for id in &report.removed {
             sweep.remove(&format!("backups/{id}")).await?;
         }
-        for (pack, size) in repository.packs().await? {
+        for PackInfo { id: pack, size, .. } in repository.packs().await? {
             report.freed_bytes += match sweep.pack(pack, size).await {
                 Err(Error::Damaged { .. }) => 0,
                 freed => freed?,

@@ -11,6 +11,7 @@ use dfs_crypto::key::fresh_secret;
 use dfs_crypto::record::RecordSealer;
 use dfs_crypto::{envelope, passphrase};
 use lru::LruCache;
+use object_store::{ObjectMeta, ObjectStore};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -29,7 +30,7 @@ const KEY_PURPOSE: &[u8] = b"dfs backup key";
 const TABLE_GUESS_BYTES: u64 = 16 << 10;
 const TABLES: NonZeroUsize = NonZeroUsize::new(256).unwrap();
 /// Small files that share a blob are read at about the same time. Each blob has up to 2 MiB.
-const SHARED_BLOBS: NonZeroUsize = NonZeroUsize::new(16).unwrap();
+const SHARED_BLOBS: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 
 #[derive(Serialize, Deserialize)]
 struct Configuration {
@@ -37,12 +38,26 @@ struct Configuration {
     key: Envelope,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PackInfo {
+    pub(crate) id: PackId,
+    pub(crate) size: u64,
+    /// By the store's clock.
+    pub(crate) modified_ms: i64,
+}
+
+impl PackInfo {
+    /// `packs` are in the order of their ids.
+    pub(crate) fn find(packs: &[Self], id: PackId) -> Option<&Self> {
+        packs.get(packs.binary_search_by_key(&id, |pack| pack.id).ok()?)
+    }
+}
+
 type Cache<K, V> = Mutex<LruCache<K, Arc<OnceCell<V>>>>;
 
 pub struct Repository {
     pub(crate) store: Store,
     pub(crate) sealer: RecordSealer,
-
     tables: Cache<PackId, Arc<Table>>,
     blobs: Cache<BlobRef, Bytes>,
 }
@@ -66,6 +81,15 @@ fn read_configuration(name: &str, bytes: &[u8]) -> Result<Configuration> {
     }
 }
 
+/// The first copy that is sound, or the error of the first.
+async fn find_configuration(store: &Store) -> Result<Configuration> {
+    let read = async |name| read_configuration(name, &store.get(name).await?);
+    match read(CONFIGURATIONS[0]).await {
+        Err(first @ Error::Damaged { .. }) => read(CONFIGURATIONS[1]).await.map_err(|_| first),
+        first => first,
+    }
+}
+
 impl Repository {
     pub async fn init(location: &Location, passphrase: &str) -> Result<()> {
         if let Location::Directory(path) = location {
@@ -75,8 +99,12 @@ impl Repository {
                 reason: error.to_string(),
             })?;
         }
-        let store = Store::open(location)?;
-        if !store.is_empty().await? {
+        let store = Store::open(location).await?;
+        let is_taken = match store.with_encoded_prefix() {
+            Some(encoded) => find_configuration(&encoded).await.is_ok(),
+            None => false,
+        };
+        if is_taken || !store.is_empty().await? {
             return Err(Error::NotEmpty(location.to_string()));
         }
         let (key, mut salt) = (Zeroizing::new(fresh_secret()?), [0; 16]);
@@ -95,23 +123,38 @@ impl Repository {
     }
 
     pub async fn open(location: &Location, passphrase: &str) -> Result<Arc<Self>> {
-        let store = Store::open(location)?;
-        let read = async |name| read_configuration(name, &store.get(name).await?);
-        let configuration = match read(CONFIGURATIONS[0]).await {
-            Err(first @ Error::Damaged { .. }) => read(CONFIGURATIONS[1]).await.map_err(|_| match first {
-                Error::Damaged {
-                    fault: Fault::Missing, ..
-                } => Error::NoRepository(location.to_string()),
-                first => first,
-            })?,
-            first => first?,
-        };
+        let mut store = Store::open(location).await?;
+        let mut found = find_configuration(&store).await;
+        if let (
+            Err(Error::Damaged {
+                fault: Fault::Missing, ..
+            }),
+            Some(encoded),
+        ) = (&found, store.with_encoded_prefix())
+        {
+            found = find_configuration(&encoded).await;
+            store = encoded;
+        }
+        let configuration = found.map_err(|error| match error {
+            Error::Damaged {
+                fault: Fault::Missing, ..
+            } => Error::NoRepository(location.to_string()),
+            error => error,
+        })?;
         let key = passphrase::recipient(passphrase, &configuration.salt)?.open(KEY_PURPOSE, &configuration.key);
-        let key = key.map_err(|_| Error::WrongPassphrase(location.to_string()))?;
+        Self::with_key(store, &key.map_err(|_| Error::WrongPassphrase(location.to_string()))?)
+    }
+
+    /// For tests, in a store of their own and without a passphrase.
+    #[doc(hidden)]
+    pub fn in_store(objects: Arc<dyn ObjectStore>, key: &[u8]) -> Result<Arc<Self>> {
+        Self::with_key(Store::of(objects), key)
+    }
+
+    fn with_key(store: Store, key: &[u8]) -> Result<Arc<Self>> {
         Ok(Arc::new(Self {
             store,
-            sealer: RecordSealer::for_backups(&Zeroizing::new(blake3::derive_key("dfs backup objects", &key)))?,
-
+            sealer: RecordSealer::for_backups(&Zeroizing::new(blake3::derive_key("dfs backup objects", key)))?,
             tables: Mutex::new(LruCache::new(TABLES)),
             blobs: Mutex::new(LruCache::new(SHARED_BLOBS)),
         }))
@@ -183,14 +226,20 @@ impl Repository {
         Ok((sound, damaged))
     }
 
-    /// Each pack with its size.
-    pub(crate) async fn packs(&self) -> Result<Vec<(PackId, u64)>> {
-        let id = |name: &str| Some(PackId(hex::decode(name).ok()?.try_into().ok()?));
-        let listed = self.store.list("packs").await?;
-        Ok(listed
-            .iter()
-            .filter_map(|it| Some((id(it.location.filename()?)?, it.size)))
-            .collect())
+    /// In the order of their ids.
+    pub(crate) async fn packs(&self) -> Result<Vec<PackInfo>> {
+        let mut packs = Vec::new();
+        let add = |object: ObjectMeta| {
+            let id = object.location.filename().and_then(|name| hex::decode(name).ok());
+            packs.extend(id.and_then(|id| id.try_into().ok()).map(|id| PackInfo {
+                id: PackId(id),
+                size: object.size,
+                modified_ms: object.last_modified.timestamp_millis(),
+            }));
+        };
+        self.store.visit("packs", add).await?;
+        packs.sort_by_key(|pack| pack.id);
+        Ok(packs)
     }
 
     pub(crate) async fn table(&self, pack: PackId) -> Result<Arc<Table>> {
@@ -204,6 +253,15 @@ impl Repository {
             Table::read(&self.sealer, pack, &start).map(Arc::new)
         };
         cell.get_or_try_init(read).await.cloned()
+    }
+
+    pub(crate) fn forget_table(&self, pack: PackId) {
+        self.tables.lock().pop(&pack);
+    }
+
+    /// What a long run has cached may have been pruned or lost since.
+    pub(crate) fn forget_blobs(&self) {
+        self.blobs.lock().clear();
     }
 
     async fn read_once(&self, blob: BlobRef) -> Result<Vec<u8>> {
@@ -226,7 +284,7 @@ impl Repository {
                 fault: Fault::Unreadable,
                 ..
             }) => {
-                self.tables.lock().pop(&blob.pack);
+                self.forget_table(blob.pack);
                 self.read_once(blob).await
             }
             read => read,

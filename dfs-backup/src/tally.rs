@@ -1,7 +1,8 @@
 //! The progress of a walk, and the files that it could not handle.
 
+use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use dfs_common::ValidName;
 use parking_lot::Mutex;
@@ -12,6 +13,8 @@ use crate::format::Totals;
 
 /// Further problems are only counted.
 const LISTED_MAX: usize = 10_000;
+/// Paths that a copy remembers, so that it reports each once.
+const REMEMBERED_MAX: usize = 100_000;
 
 /// A path from the top of a walk. Its parents are shared, so a deep tree costs no copies.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +23,10 @@ pub(crate) struct Path(Option<Arc<(Self, ValidName)>>);
 impl Path {
     pub(crate) fn join(&self, name: &ValidName) -> Self {
         Self(Some(Arc::new((self.clone(), name.clone()))))
+    }
+
+    pub(crate) fn name(&self) -> Option<&ValidName> {
+        self.0.as_deref().map(|(_, name)| name)
     }
 
     pub(crate) fn names(&self) -> Vec<ValidName> {
@@ -57,9 +64,23 @@ pub struct Tally {
     bytes: AtomicU64,
     moved_bytes: AtomicU64,
     problems: Mutex<(u64, Vec<Problem>)>,
+    /// Hashes of the paths that a copy has reported.
+    reported: Mutex<HashSet<blake3::Hash>>,
+    has_differences: AtomicBool,
+    /// Where the error came from that has ended a copy.
+    stopped_at: Mutex<Option<String>>,
+    observer: Option<fn(&Problem)>,
 }
 
 impl Tally {
+    /// `observer` gets each problem at once. A copy ends when it has too many to remember.
+    pub fn observed_by(observer: fn(&Problem)) -> Self {
+        Self {
+            observer: Some(observer),
+            ..Self::default()
+        }
+    }
+
     /// What the walk has passed, whether or not it had to be copied.
     pub fn done(&self) -> Totals {
         Totals {
@@ -78,11 +99,30 @@ impl Tally {
         self.problems.lock().clone()
     }
 
-    /// For another attempt at the same work.
-    pub fn start_again(&self) {
+    /// Whether a check has found one, rather than only failed to read something.
+    pub fn has_differences(&self) -> bool {
+        self.has_differences.load(Ordering::Relaxed)
+    }
+
+    pub fn has_problem(&self, path: &str) -> bool {
+        self.reported.lock().contains(&blake3::hash(path.as_bytes()))
+    }
+
+    pub fn stopped_at(&self) -> Option<String> {
+        self.stopped_at.lock().clone()
+    }
+
+    /// For another pass over the same tree.
+    pub fn restart_progress(&self) {
         self.entries.store(0, Ordering::Relaxed);
         self.bytes.store(0, Ordering::Relaxed);
+    }
+
+    /// For another attempt at the same work.
+    pub(crate) fn start_again(&self) {
+        self.restart_progress();
         *self.problems.lock() = (0, Vec::new());
+        self.reported.lock().clear();
     }
 
     pub(crate) fn advance(&self, totals: Totals) {
@@ -95,25 +135,55 @@ impl Tally {
     }
 
     pub fn report(&self, path: String, problem: String) {
-        let mut problems = self.problems.lock();
+        let (mut problems, problem) = (self.problems.lock(), Problem { path, problem });
+        if let Some(observer) = self.observer {
+            observer(&problem);
+        }
         problems.0 += 1;
         if problems.1.len() < LISTED_MAX {
-            problems.1.push(Problem { path, problem });
+            problems.1.push(problem);
         }
+    }
+
+    /// Later passes only meet the consequences of a path's first problem.
+    fn report_once(&self, path: &Path, problem: String) {
+        let (mut reported, path) = (self.reported.lock(), path.text());
+        let hash = blake3::hash(path.as_bytes());
+        if !reported.contains(&hash) {
+            if reported.len() < REMEMBERED_MAX {
+                reported.insert(hash);
+            }
+            self.report(path, problem);
+        }
+    }
+
+    pub(crate) fn report_difference(&self, path: &Path, what: &str) {
+        self.has_differences.store(true, Ordering::Relaxed);
+        self.report_once(path, format!("differs from its copy ({what})"));
     }
 
     /// Turns an error that concerns only this path into a problem.
     pub(crate) fn tolerate<T>(&self, path: &Path, outcome: Result<T>) -> Result<Option<T>> {
         match outcome {
-            Err(error) if error.is_local() => {
-                let problem = match error {
-                    Error::Cluster(error) if !error.detail.is_empty() => error.detail,
-                    error => error.to_string(),
-                };
-                self.report(path.text(), problem);
-                Ok(None)
-            }
-            outcome => outcome.map(Some),
+            Err(error) if error.is_local() => self.report(path.text(), error.for_path()),
+            outcome => return outcome.map(Some),
         }
+        Ok(None)
+    }
+
+    /// The same for a copy, which may come to a path several times.
+    pub(crate) fn tolerate_once<T>(&self, path: &Path, outcome: Result<T>) -> Result<Option<T>> {
+        match outcome {
+            Ok(value) => return Ok(Some(value)),
+            Err(error) if error.is_local() => self.report_once(path, error.for_path()),
+            Err(error) => {
+                self.stopped_at.lock().get_or_insert_with(|| path.text());
+                return Err(error);
+            }
+        }
+        if self.observer.is_some() && self.reported.lock().len() >= REMEMBERED_MAX {
+            return Err(Error::TooManyProblems(REMEMBERED_MAX));
+        }
+        Ok(None)
     }
 }

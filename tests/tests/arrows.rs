@@ -150,6 +150,9 @@ const TEST_ARROWS: &[(&str, &str)] = &[
     // The simulator of mounts runs the real service.
     ("dfs-client", "dfs-meta"),
     ("dfs-meta", "dfs-bft"),
+    // So do the generated histories of backups.
+    ("dfs-backup", "dfs-meta"),
+    ("dfs-backup", "dfs-namespace"),
 ];
 
 /// Modules with decision logic: files, or folders with everything in them.

@@ -149,8 +149,17 @@ const ALL: &[Long] = &[
     Long {
         name: "backups",
         takes: "40 min",
-        what: "a lost cluster restored from SeaweedFS; times and memory beside restic; both from conda-forge",
+        what: "a lost cluster and a failback through SeaweedFS; times and memory beside restic; both from conda-forge",
         run: |more| ignored_tests(&with(&["backups_at_length::"], more)),
+    },
+    Long {
+        name: "histories",
+        takes: "2 h",
+        what: "100,000 histories of a primary, its backups and a standby",
+        run: |_| {
+            let mut tests = cargo("test --release --workspace --test histories");
+            run::run(tests.env("HISTORIES", "100000"))
+        },
     },
     Long {
         name: "transfers",
@@ -181,7 +190,7 @@ const ALL: &[Long] = &[
     Long {
         name: "feed",
         takes: "3 min",
-        what: "100,000 events through NATS while leader, exporter and broker are killed; the manual's DuckDB queries",
+        what: "100,000 events through NATS while leader, exporter and broker are killed; replicated streams of newer versions; the manual's DuckDB queries",
         run: |more| ignored_tests(&with(&["feed::at_length"], more)),
     },
     Long {

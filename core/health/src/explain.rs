@@ -525,8 +525,8 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         Health::Degraded,
         "The standby is behind",
         [
-            "`dfs backup restore --follow` has stopped, is still at its first restore, or finds no new backups.",
-            "A promotion would lose more than `--max-age` allows.",
+            "`dfs backup restore --follow` has stopped, is still at its first restore, or finds no new backups. Or the files differ from their backup, that is incomplete, or a held snapshot keeps a removed volume.",
+            "A promotion would lose more than `--max-age` allows, or needs `--force`.",
             "Read its messages, and check the backups of the primary cluster: `dfs backup list URL`.",
         ],
     ),

@@ -1,22 +1,23 @@
 //! Stores the content of files: only the pieces that have changed, and small files together.
 
-use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use dfs_common::InodeId;
+use dfs_common::planted::{self, Bug};
 use dfs_common::wire::namespace::Attributes;
 use futures_util::stream::{self, StreamExt as _};
 use lru::LruCache;
 use parking_lot::Mutex;
 
 use super::Backup;
-use super::changes::Scope;
-use crate::error::{Error, Result};
+use super::scope::Scope;
+use crate::cluster::{Cluster, Since};
+use crate::copy::is_zero;
+use crate::error::{Result, unless_damaged};
 use crate::format::{Body, Node, PIECE_BYTES, Piece, Pieces};
-use crate::packer::{Packer, Part};
+use crate::packer::{Packer, Part, Uploaded};
 use crate::repository::Repository;
-use crate::source::{Cluster, Since, is_zero};
 use crate::tally::{Path, Tally};
 
 /// Reads of one worker that are in flight.
@@ -44,7 +45,7 @@ pub(super) struct Contents {
     packer: Arc<Packer>,
     tally: Arc<Tally>,
     /// What an interrupted attempt has stored.
-    uploaded: HashMap<(InodeId, u64), Piece>,
+    uploaded: Uploaded,
     linked: Mutex<LruCache<InodeId, Pieces>>,
 }
 
@@ -58,15 +59,15 @@ struct Bundle {
 }
 
 impl Contents {
-    pub(super) async fn new(backup: &Backup, packer: Arc<Packer>) -> Result<Self> {
-        Ok(Self {
+    pub(super) fn new(backup: &Backup, packer: Arc<Packer>, uploaded: Uploaded) -> Self {
+        Self {
             repository: Arc::clone(&backup.repository),
             cluster: Arc::clone(&backup.cluster),
-            uploaded: packer.uploaded().await?,
+            uploaded,
             packer,
             tally: Arc::clone(&backup.tally),
             linked: Mutex::new(LruCache::new(LINKED)),
-        })
+        }
     }
 
     /// The pieces of a file that need not be read.
@@ -76,17 +77,32 @@ impl Contents {
             &file.node.body,
             &file.attributes.file,
         ) {
+            let changes = scope.changes.as_ref();
+            let is_unwritten = changes.map_or(planted::is(Bug::AttributesTrusted), |it| !it.writes.may_have(data.data));
             // A clone changes without a write to the chains.
-            let is_unwritten = stamp == present
-                && scope
-                    .base
-                    .as_ref()
-                    .is_none_or(|(_, written)| !written.contains(&data.data));
-            if is_unwritten && *length == file.attributes.length_bytes {
+            if is_unwritten && (stamp, *length) == (present, file.attributes.length_bytes) {
                 return Some(pieces.clone());
             }
         }
         self.linked.lock().get(&file.attributes.inode).cloned()
+    }
+
+    /// Its pieces in the last backup.
+    async fn old_pieces(&self, file: &File) -> Result<Option<Vec<Piece>>> {
+        match file.old.as_ref().map(|old| &old.body) {
+            Some(Body::File { pieces, .. }) => unless_damaged(self.repository.pieces(pieces).await),
+            _ => Ok(None),
+        }
+    }
+
+    /// Without the last backup's snapshot, only a comparison shows that a stored piece is still
+    /// right.
+    async fn reusable(&self, stored: Option<Piece>, bytes: &[u8]) -> Result<Option<Piece>> {
+        let Some(piece) = stored.filter(|piece| piece.length as usize == bytes.len()) else {
+            return Ok(None);
+        };
+        let stored = unless_damaged(self.repository.piece(piece).await)?;
+        Ok(stored.is_some_and(|stored| stored == bytes).then_some(piece))
     }
 
     fn complete(&self, mut node: Node, stored: Pieces) -> Node {
@@ -119,14 +135,25 @@ impl Contents {
         let mut stored: Vec<Option<Pieces>> = files.iter().map(known).collect();
         let unknown: Vec<usize> = (0..files.len()).filter(|&at| stored[at].is_none()).collect();
         let read = |at: usize| {
-            let file = &files[at].attributes;
-            async move { (at, self.read(file, 0).await) }
+            let file = &files[at];
+            let read = async move {
+                let bytes = self.read(&file.attributes, 0).await?;
+                let old = if scope.changes.is_none() {
+                    self.old_pieces(file).await?
+                } else {
+                    None
+                };
+                let first = old.and_then(|old| old.first().copied()).filter(|it| it.index == 0);
+                Ok((self.reusable(first, &bytes).await?, bytes))
+            };
+            async move { (at, read.await) }
         };
         let (mut reads, mut bundle) = (stream::iter(unknown).map(read).buffered(SMALL_READS), Bundle::default());
         while let Some((at, bytes)) = reads.next().await {
             match self.tally.tolerate(&files[at].path, bytes)? {
-                Some(bytes) if is_zero(&bytes) => stored[at] = Some(Pieces::Inline(Vec::new())),
-                Some(bytes) => {
+                Some((Some(piece), _)) => stored[at] = Some(Pieces::Inline(vec![piece])),
+                Some((None, bytes)) if is_zero(&bytes) => stored[at] = Some(Pieces::Inline(Vec::new())),
+                Some((None, bytes)) => {
                     bundle.parts.push((
                         files[at].attributes.inode,
                         0,
@@ -172,33 +199,35 @@ impl Contents {
         Ok(pieces.map(|pieces| self.complete(file.node, pieces)))
     }
 
-    async fn store_pieces(&self, scope: &Scope, File { attributes, old, .. }: &File) -> Result<Pieces> {
-        let (mut all, mut since) = (BTreeMap::new(), None);
-        if let (Some((base, _)), Some(Body::File { length, pieces, .. })) =
-            (&scope.base, old.as_ref().map(|old| &old.body))
-        {
-            match self.repository.pieces(pieces).await {
-                Ok(before) => {
-                    all.extend(before.into_iter().map(|piece| (piece.index, piece)));
-                    since = Some(Since {
-                        snapshot: base.id,
-                        later: attributes,
-                        other_length: *length,
-                    });
-                }
-                Err(Error::Damaged { .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        let wanted = self.cluster.pieces_to_read(attributes, since).await?;
-        all.retain(|index, _| index * PIECE_BYTES < attributes.length_bytes && !wanted.contains(index));
-        let mut stored = stream::iter(wanted)
-            .map(|index| self.store_piece(attributes, index))
-            .buffered(LARGE_READS);
+    async fn store_pieces(&self, scope: &Scope, file: &File) -> Result<Pieces> {
+        let (attributes, before) = (&file.attributes, self.old_pieces(file).await?);
+        let base = scope
+            .changes
+            .as_ref()
+            .zip(file.old.as_ref())
+            .filter(|_| before.is_some());
+        let since = base.map(|(changes, old)| Since {
+            snapshot: changes.base.id,
+            later: attributes,
+            other_length: old.length(),
+        });
+        let (wanted, before) = (
+            self.cluster.pieces_to_read(attributes, since).await?,
+            before.unwrap_or_default(),
+        );
+        let is_kept = |piece: &&Piece| {
+            since.is_some() && piece.index * PIECE_BYTES < attributes.length_bytes && !wanted.contains(&piece.index)
+        };
+        let mut all: Vec<Piece> = before.iter().filter(is_kept).copied().collect();
+        let store = |index: u64| {
+            let at = before.binary_search_by_key(&index, |piece| piece.index).ok();
+            self.store_piece(attributes, index, at.filter(|_| since.is_none()).map(|at| before[at]))
+        };
+        let mut stored = stream::iter(wanted).map(store).buffered(LARGE_READS);
         while let Some(piece) = stored.next().await {
-            all.extend(piece?.map(|piece| (piece.index, piece)));
+            all.extend(piece?);
         }
-        let all: Vec<Piece> = all.into_values().collect();
+        all.sort_by_key(|piece| piece.index);
         if all.len() <= INLINE_PIECES {
             return Ok(Pieces::Inline(all));
         }
@@ -209,13 +238,16 @@ impl Contents {
         Ok(Pieces::Stored(lists))
     }
 
-    async fn store_piece(&self, file: &Attributes, index: u64) -> Result<Option<Piece>> {
+    async fn store_piece(&self, file: &Attributes, index: u64, old: Option<Piece>) -> Result<Option<Piece>> {
         if let Some(piece) = self.uploaded.get(&(file.inode, index)) {
             return Ok(Some(*piece));
         }
         let bytes = self.read(file, index).await?;
         if is_zero(&bytes) {
             return Ok(None);
+        }
+        if let Some(piece) = self.reusable(old, &bytes).await? {
+            return Ok(Some(piece));
         }
         Ok(self
             .packer

@@ -1,31 +1,34 @@
 //! Makes a backup: takes snapshots, stores what has changed since the last ones, and then writes
 //! the manifest.
 //!
-//! The snapshots of the last backup stay as the base of the next. Newer ones without a manifest
-//! belong to a run that was interrupted, which is finished first.
+//! The snapshots of the last backup stay as the base of the next. A run that was interrupted is
+//! finished first.
 
-mod changes;
+mod audit;
 mod content;
-mod settings;
+mod journal;
+mod scope;
 mod walk;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use dfs_common::planted::{self, Bug};
 use dfs_common::snapshot::MadeBy;
+use dfs_common::wire::namespace::FileKind;
 use dfs_common::wire::snapshots::{NewSnapshots, SnapshotChange};
-use dfs_common::{ClusterId, InodeId, Snapshot, SnapshotName, Timestamp, VolumeId};
+use dfs_common::{ErrorCode, InodeId, Snapshot, SnapshotName, ValidName, VolumeId};
 use dfs_crypto::key::fresh_secret;
 
-use self::changes::Scope;
+use self::journal::{Inventory, Journal};
 use self::walk::Walk;
-use crate::error::{Error, Result};
+use crate::check::is_intact;
+use crate::cluster::Cluster;
+use crate::error::{Error, Result, unless_damaged};
 use crate::format::Manifest;
 use crate::lock::Lock;
 use crate::packer::{Packer, RunTag};
-use crate::repository::Repository;
+use crate::repository::{PackInfo, Repository};
 use crate::snapshots::{Patience, make_snapshots};
-use crate::source::Cluster;
 use crate::store::Location;
 use crate::tally::Tally;
 
@@ -43,9 +46,8 @@ pub enum Base {
 pub struct Backup {
     pub repository: Arc<Repository>,
     pub cluster: Arc<Cluster>,
-    pub cluster_id: ClusterId,
-    /// The directory, and its path in the cluster.
-    pub top: (InodeId, String),
+    /// From the cluster's root. Each run looks it up again.
+    pub path: Vec<ValidName>,
     pub base: Base,
     pub patience: Patience,
     pub tally: Arc<Tally>,
@@ -58,6 +60,23 @@ pub struct Made {
     pub has_resumed: bool,
 }
 
+/// What a run knows of the repository that it has locked.
+struct Run<'a> {
+    lock: &'a Lock,
+    journal: Journal,
+    /// In the order of their ids.
+    packs: Vec<PackInfo>,
+    last: Option<Manifest>,
+    /// Nothing of a last backup that has lost packs is used unread.
+    is_last_intact: bool,
+}
+
+fn tag_of(snapshot: &Snapshot) -> RunTag {
+    let mut tag = RunTag::default();
+    tag.copy_from_slice(&blake3::hash(snapshot.name.as_str().as_bytes()).as_bytes()[..6]);
+    tag
+}
+
 impl Backup {
     /// How the names of its snapshots begin.
     pub fn prefix(location: &Location, path: &str) -> String {
@@ -67,77 +86,132 @@ impl Backup {
         )
     }
 
+    /// The path as manifests and health show it.
+    pub fn path_text(&self) -> String {
+        let names: Vec<&[u8]> = self.path.iter().map(ValidName::as_bytes).collect();
+        format!("/{}", String::from_utf8_lossy(&names.join(&b'/')))
+    }
+
     /// `audit_header` gives the head of an exported trail, once the snapshots exist.
     pub async fn run(&self, audit_header: impl AsyncFn() -> Option<String>) -> Result<Made> {
         Lock::with(&self.repository, "backup", async |lock| {
-            let mut last = self.last().await?;
-            let own = self.own_snapshots().await?;
-            let newest = own.last().map(|snapshot| snapshot.name.clone());
-            let mut unfinished: Vec<Snapshot> =
-                own.into_iter().filter(|it| Some(&it.name) == newest.as_ref()).collect();
-            unfinished.retain(|it| {
-                last.as_ref()
-                    .is_none_or(|last| last.snapshots.iter().all(|done| done.id < it.id))
-            });
-            let mut has_resumed = false;
-            if !unfinished.is_empty() && self.base == Base::LastBackup {
-                match self.store(lock, unfinished, last.as_ref(), &audit_header).await {
-                    Ok(finished) => (last, has_resumed) = (Some(finished), true),
+            let mut run = self.begin(lock).await?;
+            let (unfinished, mut has_resumed) = (self.unfinished(&run).await?, false);
+            if !unfinished.is_empty() {
+                match self.store(&mut run, unfinished, &audit_header).await {
+                    Ok(_) => has_resumed = true,
                     // Somebody has removed one of its snapshots, or replaced the directory.
                     Err(Error::Unrestorable(_)) => {}
-                    Err(Error::Cluster(error)) if error.code == dfs_common::ErrorCode::StaleInode => {}
+                    Err(Error::Cluster(error)) if error.code == ErrorCode::StaleInode => {}
                     Err(error) => return Err(error),
                 }
+                self.tally.start_again();
             }
             let snapshots = self.take_snapshots().await?;
-            let manifest = self
-                .store(
-                    lock,
-                    snapshots,
-                    last.as_ref().filter(|_| self.base == Base::LastBackup),
-                    &audit_header,
-                )
-                .await?;
-            for old in self
-                .own_snapshots()
-                .await?
-                .iter()
-                .filter(|it| !manifest.snapshots.contains(it) && !it.is_held(manifest.time))
-            {
-                self.cluster
-                    .admin
-                    .change_snapshots(SnapshotChange::Remove(old.id))
-                    .await?;
+            let manifest = self.store(&mut run, snapshots, &audit_header).await?;
+            for old in self.own_snapshots().await? {
+                if !manifest.snapshots.iter().any(|it| it.id == old.id) && !old.is_held(manifest.time) {
+                    let removal = SnapshotChange::Remove(old.id);
+                    self.cluster.admin.change_snapshots(removal).await?;
+                }
             }
             Ok(Made { manifest, has_resumed })
         })
         .await
     }
 
+    fn journal_name(&self) -> String {
+        Journal::name(self.cluster.client.cluster(), &self.path_text())
+    }
+
+    async fn begin<'a>(&self, lock: &'a Lock) -> Result<Run<'a>> {
+        let repository = &self.repository;
+        repository.forget_blobs();
+        let mut run = Run {
+            lock,
+            journal: Journal::read(repository, &self.journal_name()).await?,
+            packs: repository.packs().await?,
+            last: self.last().await?,
+            is_last_intact: true,
+        };
+        if let Some(last) = run
+            .last
+            .as_ref()
+            .filter(|it| !run.journal.vouches_for(&it.id, &run.packs))
+        {
+            run.is_last_intact = is_intact(repository, last, &run.packs).await?;
+        }
+        Ok(run)
+    }
+
     async fn last(&self) -> Result<Option<Manifest>> {
+        if self.base == Base::Nothing {
+            return Ok(None);
+        }
+        let own = (self.cluster.client.cluster(), self.path_text());
         for id in self.repository.backup_ids().await?.iter().rev().take(SEARCHED_MAX) {
-            match self.repository.manifest(id).await {
-                Ok(found) if found.cluster == self.cluster_id && found.path == self.top.1 => return Ok(Some(found)),
-                Ok(_) | Err(Error::Damaged { .. }) => {}
-                Err(error) => return Err(error),
+            let found = unless_damaged(self.repository.manifest(id).await)?;
+            if let Some(found) = found.filter(|it| (it.cluster, &it.path) == (own.0, &own.1)) {
+                return Ok(Some(found));
             }
         }
         Ok(None)
     }
 
+    async fn unfinished(&self, run: &Run<'_>) -> Result<Vec<Snapshot>> {
+        let mut own = self.own_snapshots().await?;
+        let mut tag = run.journal.unfinished.filter(|_| self.base == Base::LastBackup);
+        if planted::is(Bug::FinishedRunResumed) {
+            tag = own.last().map(tag_of);
+        }
+        let done = run.last.iter().flat_map(|last| &last.snapshots).map(|it| it.id).max();
+        own.retain(|it| Some(tag_of(it)) == tag && Some(it.id) > done);
+        Ok(own)
+    }
+
     async fn own_snapshots(&self) -> Result<Vec<Snapshot>> {
-        let (prefix, mut all) = (
-            Self::prefix(self.repository.location(), &self.top.1),
-            self.cluster.admin.snapshots().await?,
-        );
+        let prefix = Self::prefix(self.repository.location(), &self.path_text());
+        let mut all = self.cluster.admin.snapshots().await?;
         all.retain(|it| it.made_by == MadeBy::Backup && it.name.as_str().starts_with(&prefix));
         Ok(all)
     }
 
+    fn no_directory(&self) -> Error {
+        Error::Unrestorable(format!("the cluster has no directory {}", self.path_text()))
+    }
+
+    /// The directory that has the path now.
+    pub async fn top(&self) -> Result<InodeId> {
+        let found = self.cluster.resolve(InodeId::ROOT, &self.path).await?;
+        found.ok_or_else(|| self.no_directory())
+    }
+
+    /// The directory that has the path in these snapshots, and its volume.
+    async fn top_in(&self, snapshots: &[Snapshot]) -> Result<(VolumeId, InodeId)> {
+        let (cluster, mut present) = (&self.cluster, Some(InodeId::ROOT));
+        for depth in 0..=self.path.len() {
+            let (Some(inode), below) = (present, &self.path[depth..]) else {
+                break;
+            };
+            if let Some(snapshot) = snapshots.iter().find(|it| it.root == inode)
+                && let Some(top) = cluster.resolve(snapshot.inode(inode), below).await?
+                && let found = cluster.attributes(top).await?
+                && (found.kind, found.volume) == (FileKind::Directory, snapshot.volume)
+            {
+                return Ok((snapshot.volume, top.original()));
+            }
+            present = cluster.resolve(inode, &below[..below.len().min(1)]).await?;
+        }
+        Err(self.no_directory())
+    }
+
     /// Of the directory's volume, and of all volumes below it.
     async fn take_snapshots(&self) -> Result<Vec<Snapshot>> {
-        let top = self.top.0;
-        let mut volumes = vec![self.cluster.attributes(top).await?.volume];
+        let top = self.cluster.attributes(self.top().await?).await?;
+        if top.kind != FileKind::Directory {
+            return Err(self.no_directory());
+        }
+        let (mut volumes, top) = (vec![top.volume], top.inode);
         if volumes == [VolumeId::DEFAULT] {
             for volume in self.cluster.admin.volumes().await? {
                 let mut at = if top == InodeId::ROOT { top } else { volume.root };
@@ -147,14 +221,10 @@ impl Backup {
                 volumes.extend((at == top).then_some(volume.id));
             }
         }
-        let name = format!(
-            "{}-{}",
-            Self::prefix(self.repository.location(), &self.top.1),
-            hex::encode(&fresh_secret()?[..4])
-        );
+        let prefix = Self::prefix(self.repository.location(), &self.path_text());
         let new = NewSnapshots {
             volumes,
-            name: name.try_into()?,
+            name: format!("{prefix}-{}", hex::encode(&fresh_secret()?[..4])).try_into()?,
             made_by: MadeBy::Backup,
             held_until: None,
         };
@@ -163,46 +233,78 @@ impl Backup {
 
     async fn store(
         &self,
-        lock: &Lock,
+        run: &mut Run<'_>,
         snapshots: Vec<Snapshot>,
-        last: Option<&Manifest>,
         audit_header: &impl AsyncFn() -> Option<String>,
     ) -> Result<Manifest> {
-        let first = snapshots.first().ok_or(dfs_common::ErrorCode::BadMessage)?;
-        let (time, mut run): (Timestamp, RunTag) = (first.created_at, RunTag::default());
-        run.copy_from_slice(&blake3::hash(first.name.as_str().as_bytes()).as_bytes()[..6]);
-        let packer = Packer::new(Arc::clone(&self.repository), run);
-        let skipped_before = self.tally.problems().0;
-        let scopes: BTreeMap<VolumeId, Scope> = changes::find(&self.cluster, &snapshots, last).await?;
-        let walk = Walk::new(self, packer, scopes).await?;
-        let (root, audit_header) = tokio::join!(walk.top(self.top.0, last.map(|last| &last.root)), audit_header());
+        let first = snapshots.first().ok_or(ErrorCode::BadMessage)?;
+        let (time, tag, top) = (first.created_at, tag_of(first), self.top_in(&snapshots).await?);
+        run.journal.unfinished = Some(tag);
+        self.repository.put_sealed(&self.journal_name(), &run.journal).await?;
+        let trusted = run.last.as_ref().filter(|_| run.is_last_intact);
+        let scopes = scope::find(&self.cluster, &snapshots, trusted).await?;
+        let packer = Packer::new(Arc::clone(&self.repository), tag);
+        let uploaded = packer.uploaded(&run.packs).await?;
+        let walk = Walk::new(self, (packer, uploaded), scopes);
+        let old = run.last.as_ref().map(|last| &last.root);
+        let (root, audit_header) = tokio::join!(walk.top(top, old), audit_header());
         let root = root?;
         let principals = walk.packer.add_value(&self.cluster.admin.principals().await?).await?;
-
-        let audit = settings::store_audit(&self.cluster, &walk.packer, last.map_or(&[], |last| &last.audit)).await?;
-        let added_bytes = walk.packer.finish().await?;
+        let audit = audit::store(&self.cluster, &walk.packer, trusted.map_or(&[], |last| &last.audit)).await?;
+        let added = walk.packer.finish().await?;
         let manifest = Manifest {
             id: format!(
                 "{}-{:03}{}",
                 &SnapshotName::dated("", time)?.as_str()[1..],
                 time.to_parts().1 / 1_000_000,
-                hex::encode(&run[..2])
+                hex::encode(&tag[..2])
             ),
             time,
-            cluster: self.cluster_id,
-            path: self.top.1.clone(),
+            cluster: self.cluster.client.cluster(),
+            path: self.path_text(),
             snapshots,
             root,
             principals,
             audit_header,
             audit,
-            skipped: self.tally.problems().0 - skipped_before,
-            added_bytes,
+            skipped: self.tally.problems().0,
+            added_bytes: added.iter().map(|(_, size)| size).sum(),
         };
-        lock.check()?;
-        self.repository
-            .put_sealed(&format!("backups/{}", manifest.id), &manifest)
-            .await?;
+        self.publish(run, &manifest, &added).await?;
+        (run.last, run.is_last_intact) = (Some(manifest.clone()), true);
         Ok(manifest)
+    }
+
+    /// A request can take longer than the lock lasts, and a prune may have run meanwhile. So the
+    /// backup counts only if the lock and all packs are still there after its manifest has arrived.
+    async fn publish(
+        &self,
+        run: &mut Run<'_>,
+        manifest: &Manifest,
+        added: &[(crate::format::PackId, u64)],
+    ) -> Result<()> {
+        let (repository, name) = (&self.repository, format!("backups/{}", manifest.id));
+        run.lock.check()?;
+        run.journal.unfinished = None;
+        repository.put_sealed(&self.journal_name(), &run.journal).await?;
+        repository.put_sealed(&name, manifest).await?;
+        let confirmed = async {
+            run.lock.confirm(repository).await?;
+            let packs = repository.packs().await?;
+            let mut needed = run.packs.iter().map(|it| (it.id, it.size)).chain(added.iter().copied());
+            match needed.find(|&(id, size)| PackInfo::find(&packs, id).is_none_or(|it| it.size != size)) {
+                Some((pack, _)) => Err(Error::Vanished(pack.to_string())),
+                None => Ok(packs),
+            }
+        };
+        match confirmed.await {
+            Ok(packs) => run.packs = packs,
+            Err(error @ (Error::LockLost | Error::Vanished(_))) => {
+                return repository.store.remove(&name).await.and(Err(error));
+            }
+            Err(error) => return Err(error),
+        }
+        run.journal.whole = Some((manifest.id.clone(), Inventory::of(&run.packs)));
+        repository.put_sealed(&self.journal_name(), &run.journal).await
     }
 }

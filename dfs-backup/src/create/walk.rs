@@ -9,14 +9,15 @@ use dfs_common::{InodeId, VolumeId};
 use futures_util::future::BoxFuture;
 
 use super::Backup;
-use super::changes::Scope;
 use super::content::{Contents, File};
+use super::scope::Scope;
+use crate::changes::Changes;
+use crate::cluster::{Cluster, DirectoryReader};
 use crate::crew::{Crew, Job};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, unless_damaged};
 use crate::format::{Body, Entry, Node, PIECE_BYTES, Page, Totals};
-use crate::packer::Packer;
+use crate::packer::{Packer, Uploaded};
 use crate::repository::Repository;
-use crate::source::{Cluster, Names};
 use crate::tally::{Path, Tally};
 
 /// Directories and large files that are stored beside the first.
@@ -40,23 +41,22 @@ struct Place {
     scope: Arc<Scope>,
     /// The highest directory of this volume in the last backup, below which moved inodes are found.
     old_top: Option<Arc<Node>>,
-}
-
-/// A damaged part of the last backup is stored again.
-fn unless_damaged<T>(outcome: Result<T>) -> Result<Option<T>> {
-    match outcome {
-        Err(Error::Damaged { .. }) => Ok(None),
-        outcome => outcome.map(Some),
-    }
+    /// The list that governs that directory has changed. It may belong to another volume, whose
+    /// changes this one does not know.
+    has_other_access: bool,
 }
 
 impl Walk {
-    pub(super) async fn new(backup: &Backup, packer: Packer, scopes: BTreeMap<VolumeId, Scope>) -> Result<Arc<Self>> {
+    pub(super) fn new(
+        backup: &Backup,
+        (packer, uploaded): (Packer, Uploaded),
+        scopes: BTreeMap<VolumeId, Scope>,
+    ) -> Arc<Self> {
         let packer = Arc::new(packer);
-        Ok(Arc::new(Self {
+        Arc::new(Self {
             repository: Arc::clone(&backup.repository),
             cluster: Arc::clone(&backup.cluster),
-            contents: Contents::new(backup, Arc::clone(&packer)).await?,
+            contents: Contents::new(backup, Arc::clone(&packer), uploaded),
             packer,
             scopes: scopes
                 .into_iter()
@@ -64,11 +64,14 @@ impl Walk {
                 .collect(),
             tally: Arc::clone(&backup.tally),
             crew: Crew::new(WORKERS),
-        }))
+        })
     }
 
-    pub(super) async fn top(self: &Arc<Self>, inode: InodeId, old: Option<&Node>) -> Result<Node> {
-        let volume = self.cluster.attributes(inode).await?.volume;
+    pub(super) async fn top(
+        self: &Arc<Self>,
+        (volume, inode): (VolumeId, InodeId),
+        old: Option<&Node>,
+    ) -> Result<Node> {
         Arc::clone(self)
             .enter_volume(
                 (volume, inode),
@@ -102,6 +105,7 @@ impl Walk {
         let place = Place {
             path,
             scope,
+            has_other_access: old.as_ref().is_some_and(|old| old.access != node.access),
             old_top: old.clone().map(Arc::new),
         };
         self.directory(place, node, old).await
@@ -109,7 +113,7 @@ impl Walk {
 
     fn directory(self: Arc<Self>, place: Place, mut node: Node, old: Option<Node>) -> BoxFuture<'static, Result<Node>> {
         Box::pin(async move {
-            let (mut names, mut stored) = (Names::new(node.inode), Vec::new());
+            let (mut names, mut stored) = (DirectoryReader::new(node.inode), Vec::new());
             let old_pages = old.as_ref().map_or(&[][..], Node::pages);
             // Pages keep their borders, so that a new name changes only one.
             for at in 0..old_pages.len().max(1) {
@@ -152,7 +156,7 @@ impl Walk {
             let found = &before[before.binary_search_by_key(&name.cookie, |entry| entry.cookie).ok()?];
             (found.node.inode == name.inode.original()).then_some(&found.node)
         };
-        let kept = |name| old(name).filter(|old| !place.scope.may_have_changed(old.inode));
+        let kept = |name| old(name).filter(|old| !place.has_other_access && !place.scope.may_have_changed(old.inode));
         let mut nodes: Vec<Option<Node>> = names.iter().map(|name| kept(name).cloned()).collect();
         self.tally.advance(nodes.iter().flatten().map(Node::totals).sum());
         let changed: Vec<usize> = (0..names.len()).filter(|&at| nodes[at].is_none()).collect();
@@ -244,7 +248,7 @@ impl Walk {
     /// The node that the last backup has of an inode under another path.
     async fn find_moved(&self, place: &Place, attributes: &Attributes) -> Result<Option<Node>> {
         let inode = attributes.inode.original();
-        let (Some((base, _)), Some(top)) = (&place.scope.base, &place.old_top) else {
+        let (Some(Changes { base, .. }), Some(top)) = (&place.scope.changes, &place.old_top) else {
             return Ok(None);
         };
         if inode >= base.next_inode {

@@ -1,36 +1,35 @@
 //! A directory of a cluster, written through the client library.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use dfs_client::{IfExists, OpenMode};
+use dfs_client::{IfExists, OpenMode, SyncScope};
 use dfs_common::access::{ACCESS_ATTRIBUTE, Subject};
-use dfs_common::wire::namespace::{
-    Attributes, Caller, FileKind, ListedName, NAMES_MAX, RenameMode, SetAttributes, SetTime, XattrMode,
-};
-use dfs_common::wire::snapshots::SnapshotChange;
+use dfs_common::wire::namespace::{Attributes, Caller, FileKind, RenameMode, SetAttributes, SetTime, XattrMode};
 use dfs_common::{
-    AccessList, ErrorCode, FileHandleId, InodeId, Policy, PolicyChange, PrincipalName, TrashTime, ValidName,
-    VolumeChange, VolumeId, VolumeLimits,
+    ErrorCode, FileHandleId, InodeId, Policy, PolicyChange, PrincipalName, TrashTime, ValidName, VolumeChange,
+    VolumeId, VolumeLimits,
 };
+use parking_lot::Mutex;
 
-use super::{Directory, File, Found};
+use super::volumes::Volumes;
+use crate::cluster::{Cluster, DirectoryReader};
+use crate::copy::plan::{self, AccessChange};
+use crate::copy::{Anchor, Content, Directory, File, FileId, Inode, Kind, Names, Run};
 use crate::error::{Error, Result};
-use crate::format::{Body, Node, VolumeSettings};
-use crate::source::Cluster;
+use crate::format::Node;
 
 const ROOT: Caller = Caller { uid: 0, gid: 0 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub(crate) enum Reach {
     /// Directories of other volumes stay as they are.
     OneVolume,
     /// Volumes are made as the tree has them, with their limits.
     AllVolumes,
-    /// The same, but no limit holds meanwhile, and nothing goes to a trash: a rename is a copy
-    /// here.
+    /// The same, but no limit holds meanwhile, nothing goes to a trash, and a volume is removed
+    /// with its snapshots: a rename is a copy here.
     Standby,
 }
 
@@ -39,138 +38,80 @@ struct Shared {
     cluster: Arc<Cluster>,
     top: InodeId,
     reach: Reach,
+    volumes: Volumes,
     /// An access list that names another role is refused.
     roles: Option<BTreeSet<PrincipalName>>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct InCluster {
     shared: Arc<Shared>,
-    attributes: Attributes,
-    /// Its directory, and the guard that the tree has for that.
-    parent: Parent,
-    /// The guard that the tree has for this directory, once it is prepared.
-    guard: Guard,
-    found: Found,
+    inode: InodeId,
+    is_new: bool,
+    /// They change when it is prepared.
+    state: Mutex<(VolumeId, Policy)>,
+    prefetched: Mutex<HashMap<ValidName, (Attributes, Node)>>,
 }
 
-/// The inode of the tree whose access list a directory of the target has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Guard {
-    Known(Option<InodeId>),
-    /// The directory was there before, and is left as it is.
-    Unknown,
-}
-
-type Parent = (InodeId, Guard);
-
-struct OpenFile {
-    shared: Arc<Shared>,
-    attributes: Attributes,
-    handle: FileHandleId,
-    parent: Parent,
-    found: Found,
-}
-
-/// `like` is the directory of the tree that the target stands for, if only some entries are
-/// restored.
-pub async fn cluster_directory(
-    cluster: Arc<Cluster>,
+pub(crate) async fn cluster_directory(
+    cluster: &Arc<Cluster>,
     top: InodeId,
     reach: Reach,
-    like: Option<&Node>,
 ) -> Result<Arc<dyn Directory>> {
-    let attributes = cluster.client.attributes(top).await?;
-    // Only administrators may ask.
-    let roster = cluster
-        .admin
-        .principals()
-        .await
-        .ok()
-        .map(|principals| principals.roster);
-    let roles = roster.map(|roster| {
-        roster
-            .roles
-            .keys()
-            .filter(|role| roster.has_role(role))
-            .cloned()
-            .collect()
-    });
-    let parent = (cluster.client.parent(top).await.unwrap_or(top), Guard::Unknown);
-    let guard = like.map_or(Guard::Unknown, |node| Guard::Known(node.guard()));
+    let (admin, attributes) = (&cluster.admin, cluster.attributes(top).await?);
+    let roles = match admin.principals().await {
+        Ok(principals) => {
+            let roster = principals.roster;
+            Some(roster.roles.keys().filter(|it| roster.has_role(it)).cloned().collect())
+        }
+        // Only administrators may ask.
+        Err(_) if reach == Reach::OneVolume => None,
+        Err(error) => return Err(error.into()),
+    };
+    let volumes = match reach {
+        Reach::OneVolume => Volumes::default(),
+        Reach::AllVolumes | Reach::Standby => Volumes::read(admin).await?,
+    };
     let shared = Arc::new(Shared {
-        cluster,
+        cluster: Arc::clone(cluster),
         top,
         reach,
+        volumes,
         roles,
     });
-    Ok(Arc::new(InCluster {
-        shared,
-        attributes,
-        parent,
-        guard,
-        found: Found::Existing,
-    }))
+    Ok(Arc::new(InCluster::new(
+        &shared,
+        top,
+        (attributes.volume, attributes.policy),
+    )))
 }
 
 impl Shared {
+    fn inode_of(&self, node: &Node) -> Inode {
+        Inode {
+            volume: self.volumes.at(node.inode).map(Box::new),
+            ..Inode::of(node)
+        }
+    }
+
     async fn set_xattr(&self, inode: InodeId, name: &[u8], value: &[u8]) -> Result<()> {
-        Ok(self
-            .cluster
-            .client
-            .set_xattr(ROOT, inode, name, value, XattrMode::Either)
-            .await?)
+        let client = &self.cluster.client;
+        Ok(client.set_xattr(ROOT, inode, name, value, XattrMode::Either).await?)
     }
 
-    async fn list_of(&self, inode: InodeId) -> Result<Option<Vec<u8>>> {
-        match self.cluster.client.get_xattr(inode, ACCESS_ATTRIBUTE.as_bytes()).await {
-            Err(error) if error.code == ErrorCode::NoAttribute => Ok(None),
-            list => Ok(Some(list?)),
-        }
-    }
-
-    fn text_of(&self, list: &AccessList) -> String {
-        let mut list = list.clone();
-        list.entries.retain(
-            |subject, _| !matches!((subject, &self.roles), (Subject::Role(role), Some(roles)) if !roles.contains(role)),
-        );
-        if list.entries.is_empty() {
-            "everyone=none".to_owned()
-        } else {
-            list.to_string()
-        }
-    }
-
-    /// Gives an inode the access list and the policy of its node.
-    async fn set_rules(&self, attributes: &Attributes, node: &Node, (parent, found): (Parent, Found)) -> Result<()> {
-        let inode = attributes.inode;
-        let inherits = parent.1 == Guard::Known(node.guard());
-        let access = match &node.access {
-            _ if inherits && found == Found::New => None,
-            Some((guard, list)) if !inherits => {
-                let text = self.text_of(list);
-                // A directory of the target may hand down that very list.
-                let is_inherited = *guard != node.inode.original()
-                    && self.list_of(parent.0).await?.as_deref() == Some(text.as_bytes());
-                Some(if is_inherited {
-                    format!("inherit:{}", parent.0)
-                } else {
-                    text
-                })
-            }
-            // A list above the target must go on protecting what is restored there.
-            None if self.list_of(inode).await?.is_none() || parent.0 == inode => None,
-            None if !inherits && inode != self.top && attributes.kind != FileKind::Symlink => {
-                Some(format!("inherit:{}", self.top))
-            }
-            _ => Some(format!("inherit:{}", parent.0)),
+    async fn set_access(&self, inode: InodeId, change: Option<&AccessChange>) -> Result<()> {
+        let text = match change {
+            None => return Ok(()),
+            Some(AccessChange::Own(list)) if list.entries.is_empty() => "everyone=none".to_owned(),
+            Some(AccessChange::Own(list)) => list.to_string(),
+            Some(AccessChange::Inherit(from)) => format!("inherit:{from}"),
         };
-        if let Some(text) = access {
-            self.set_xattr(inode, ACCESS_ATTRIBUTE.as_bytes(), text.as_bytes())
-                .await?;
-        }
-        if attributes.policy != node.policy && matches!(attributes.kind, FileKind::Regular | FileKind::Directory) {
-            let policy = node.policy;
+        self.set_xattr(inode, ACCESS_ATTRIBUTE.as_bytes(), text.as_bytes())
+            .await
+    }
+
+    async fn set_policy(&self, inode: InodeId, present: Policy, wanted: Option<Policy>) -> Result<()> {
+        if let Some(policy) = wanted.filter(|wanted| *wanted != present) {
             let change = PolicyChange {
                 read: Some(policy.read),
                 write: Some(policy.write),
@@ -182,315 +123,265 @@ impl Shared {
         Ok(())
     }
 
-    /// Only on a standby, and for a directory that has a trash.
-    async fn set_trash(&self, directory: InodeId, policy: Policy, trash: TrashTime) -> Result<()> {
-        if self.reach == Reach::Standby && !policy.trash.is_off() {
-            let change = PolicyChange {
-                trash: Some(trash),
-                ..PolicyChange::default()
-            };
-            self.cluster.client.set_policy(ROOT, directory, change).await?;
+    /// The policy of a directory while its entries are changed.
+    fn while_copying(&self, mut policy: Policy) -> Policy {
+        if self.reach == Reach::Standby {
+            policy.trash = TrashTime::default();
         }
-        Ok(())
+        policy
     }
 
     /// A change of the owner clears setuid bits and capabilities, so it comes first.
-    async fn set_attributes(&self, attributes: &Attributes, node: &Node, handle: Option<FileHandleId>) -> Result<()> {
-        let (client, inode) = (&self.cluster.client, attributes.inode);
-        if (attributes.uid, attributes.gid) != (node.uid, node.gid) {
+    async fn set_attributes(&self, inode: InodeId, wanted: &Inode) -> Result<()> {
+        let client = &self.cluster.client;
+        let present = client.attributes(inode).await?;
+        self.set_policy(inode, present.policy, wanted.policy).await?;
+        if let Some(owner) = wanted.owner.filter(|it| (it.uid, it.gid) != (present.uid, present.gid)) {
             let owner = SetAttributes {
-                uid: Some(node.uid),
-                gid: Some(node.gid),
+                uid: Some(owner.uid),
+                gid: Some(owner.gid),
                 ..SetAttributes::default()
             };
-            client.set_attributes(ROOT, inode, owner, None, handle).await?;
+            client.set_attributes(ROOT, inode, owner, None, None).await?;
         }
-        if attributes.has_xattrs {
-            for name in client
-                .list_xattr(inode)
-                .await?
-                .iter()
-                .filter(|name| !node.xattrs.contains_key(*name))
-            {
-                client.remove_xattr(ROOT, inode, name).await?;
+        if present.has_xattrs {
+            for name in client.list_xattr(inode).await? {
+                if !wanted.xattrs.contains_key(&name) {
+                    client.remove_xattr(ROOT, inode, &name).await?;
+                }
             }
         }
-        for (name, value) in &node.xattrs {
+        for (name, value) in &wanted.xattrs {
             self.set_xattr(inode, name, value).await?;
         }
-        let mode = (attributes.kind != FileKind::Symlink).then_some(node.mode);
         let set = SetAttributes {
-            mode,
-            atime: Some(SetTime::To(node.atime)),
-            mtime: Some(SetTime::To(node.mtime)),
+            mode: (!wanted.is_symlink()).then_some(wanted.mode),
+            atime: Some(SetTime::To(wanted.atime)),
+            mtime: Some(SetTime::To(wanted.mtime)),
             ..SetAttributes::default()
         };
-        client.set_attributes(ROOT, inode, set, None, handle).await?;
+        client.set_attributes(ROOT, inode, set, None, None).await?;
         Ok(())
     }
 
-    async fn listed(&self, directory: InodeId) -> Result<Vec<ListedName>> {
-        let mut all: Vec<ListedName> = Vec::new();
-        loop {
-            let cookie = all.last().map_or(0, |last| last.cookie);
-            let (names, is_last) = self
-                .cluster
-                .client
-                .read_names(directory, cookie, NAMES_MAX as u32 / 2)
-                .await?;
-            all.extend(names);
-            if is_last {
-                return Ok(all);
-            }
-        }
-    }
-
-    /// The directory of the cluster's volume gets these limits, and no others.
-    async fn set_limits(&self, directory: &Attributes, settings: &VolumeSettings) -> Result<()> {
-        let admin = &self.cluster.admin;
-        let known = admin
-            .quotas(directory.volume)
-            .await?
-            .into_iter()
-            .filter(|(_, quota)| quota.limits != VolumeLimits::default());
-        let lifted = known
-            .filter(|(account, _)| !settings.quotas.contains_key(account))
-            .map(|(account, _)| (account, VolumeLimits::default()));
-        let quotas = lifted
-            .chain(settings.quotas.clone())
-            .map(|(account, limits)| VolumeChange::Quota(account, limits));
-        for change in quotas
-            .chain([
-                VolumeChange::Limits(settings.limits),
-                VolumeChange::RecordOpens(settings.records_opens),
-            ])
-            .collect::<Vec<_>>()
-        {
-            admin.set_volume(directory.inode, change).await?;
-        }
-        if settings.schedule.is_some() {
-            admin
-                .change_snapshots(SnapshotChange::Schedule(directory.volume, settings.schedule.clone()))
-                .await?;
-        }
-        Ok(())
+    /// Limits come last: the tree may exceed one that was lowered.
+    async fn make_volume(&self, directory: InodeId) -> Result<VolumeId> {
+        let Cluster { client, admin } = &*self.cluster;
+        // The group must know the directory.
+        self.cluster.attributes(directory).await?;
+        let unlimited = VolumeChange::Limits(VolumeLimits::default());
+        admin.set_volume(directory, unlimited).await?;
+        let volume = client.attributes(directory).await?.volume;
+        self.volumes.add(directory, volume);
+        Ok(volume)
     }
 }
 
 impl InCluster {
-    const fn as_parent(&self) -> Parent {
-        (self.attributes.inode, self.guard)
-    }
-
-    fn is_foreign(&self, entry: &Attributes) -> bool {
-        self.shared.reach == Reach::OneVolume && entry.volume != self.attributes.volume
-    }
-
-    fn volume_of<'a>(&self, node: &'a Node) -> Option<&'a VolumeSettings> {
-        match &node.body {
-            Body::Directory { volume, .. } if self.shared.reach != Reach::OneVolume => volume.as_deref(),
-            _ => None,
+    fn new(shared: &Arc<Shared>, inode: InodeId, state: (VolumeId, Policy)) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            inode,
+            is_new: false,
+            state: Mutex::new(state),
+            prefetched: Mutex::default(),
         }
     }
 
-    fn opened(&self, attributes: Attributes, handle: FileHandleId, found: Found) -> Box<dyn File> {
-        Box::new(OpenFile {
-            shared: Arc::clone(&self.shared),
-            attributes,
-            handle,
-            parent: self.as_parent(),
-            found,
-        })
+    fn is_foreign(&self, entry: &Attributes) -> bool {
+        self.shared.reach == Reach::OneVolume && entry.volume != self.state.lock().0
     }
-}
 
-fn other_volume() -> Error {
-    Error::Unrestorable("another volume is there, which stays as it is".to_owned())
+    fn opened(&self, inode: InodeId, handle: FileHandleId) -> Box<dyn File> {
+        let cluster = Arc::clone(&self.shared.cluster);
+        Box::new(OpenFile { cluster, inode, handle })
+    }
+
+    async fn find(&self, name: &ValidName) -> Result<Option<(Attributes, Node)>> {
+        if let Some(found) = self.prefetched.lock().remove(name) {
+            return Ok(Some(found));
+        }
+        let cluster = &self.shared.cluster;
+        let found = cluster.describe_names(self.inode, std::slice::from_ref(name)).await?;
+        Ok(found.into_iter().next().map(|(_, found)| found))
+    }
 }
 
 #[async_trait]
 impl Directory for InCluster {
-    async fn names(&self) -> Result<Vec<ValidName>> {
-        let mut names = Vec::new();
-        for entry in self.shared.listed(self.attributes.inode).await? {
-            if entry.kind != FileKind::Directory
-                || !self.is_foreign(&self.shared.cluster.client.attributes(entry.inode).await?)
+    fn adapt(&self, wanted: &mut Inode) {
+        if let (Some((_, list)), Some(roles)) = (&mut wanted.access, &self.shared.roles) {
+            let entries = &mut list.entries;
+            entries.retain(|subject, _| !matches!(subject, Subject::Role(role) if !roles.contains(role)));
+            if entries.is_empty()
+                && let Ok(closed) = "everyone=none".parse()
             {
-                names.push(entry.name);
+                *list = closed;
             }
         }
-        Ok(names)
     }
 
-    async fn enter(&self, name: &ValidName) -> Result<(Arc<dyn Directory>, Found)> {
-        let (client, parent) = (&self.shared.cluster.client, self.attributes.inode);
-        let (attributes, found) = match client.mkdir(ROOT, parent, name, 0o700).await {
-            Err(error) if error.code == ErrorCode::Exists => match client.lookup(parent, name).await? {
-                found if found.kind != FileKind::Directory => return Err(error.into()),
-                found if self.is_foreign(&found) => return Err(other_volume()),
-                found => (found, Found::Existing),
-            },
-            made => (made?, Found::New),
-        };
-        let entered = Self {
-            shared: Arc::clone(&self.shared),
-            attributes,
-            parent: self.as_parent(),
-            guard: Guard::Unknown,
-            found,
-        };
-        Ok((Arc::new(entered), found))
+    async fn describe(&self, _: &Inode) -> Result<Inode> {
+        Ok(self.shared.inode_of(&self.shared.cluster.node(self.inode).await?))
     }
 
-    async fn prepare(&self, node: &Node) -> Result<Arc<dyn Directory>> {
-        let (cluster, mut attributes) = (&self.shared.cluster, self.attributes.clone());
-        // Limits come last: the tree may exceed one that was lowered.
-        if self.volume_of(node).is_some()
-            && attributes.volume == VolumeId::DEFAULT
-            && attributes.inode != InodeId::ROOT
-            && attributes.length_bytes == 0
-        {
-            cluster
-                .client
-                .fsync_directory(&cluster.client.open_directory(self.parent.0))
-                .await?;
-            cluster
-                .admin
-                .set_volume(attributes.inode, VolumeChange::Limits(VolumeLimits::default()))
-                .await?;
-            attributes = cluster.client.attributes(attributes.inode).await?;
+    async fn names(&self) -> Result<Box<dyn Names>> {
+        let cluster = Arc::clone(&self.shared.cluster);
+        Ok(Box::new((cluster, DirectoryReader::new(self.inode))))
+    }
+
+    async fn prefetch(&self, names: &[ValidName]) -> Result<()> {
+        let found = self.shared.cluster.describe_names(self.inode, names).await?;
+        self.prefetched.lock().extend(found);
+        Ok(())
+    }
+
+    async fn look(&self, name: &ValidName, _: &Inode) -> Result<Option<Inode>> {
+        match self.find(name).await? {
+            Some((attributes, _)) if self.is_foreign(&attributes) => Err(Error::OtherVolume),
+            found => Ok(found.map(|(_, node)| self.shared.inode_of(&node))),
         }
-        self.shared
-            .set_rules(&attributes, node, (self.parent, self.found))
-            .await?;
-        self.shared
-            .set_trash(attributes.inode, node.policy, TrashTime::default())
-            .await?;
-        if self.shared.reach == Reach::Standby
-            && self.found == Found::Existing
-            && self.volume_of(node).is_some()
-            && attributes.volume != VolumeId::DEFAULT
-        {
-            self.shared.set_limits(&attributes, &VolumeSettings::default()).await?;
-        }
-        Ok(Arc::new(Self {
-            attributes,
-            guard: Guard::Known(node.guard()),
-            ..self.clone()
-        }))
     }
 
-    async fn finish(&self, node: &Node) -> Result<()> {
-        self.shared
-            .set_trash(self.attributes.inode, node.policy, node.policy.trash)
-            .await?;
-        self.shared.set_attributes(&self.attributes, node, None).await?;
-        let Some(settings) = self.volume_of(node) else {
-            return Ok(());
-        };
+    async fn content(&self, name: &ValidName) -> Result<Box<dyn Content>> {
         let cluster = &self.shared.cluster;
-        if cluster.client.attributes(self.parent.0).await?.volume == self.attributes.volume {
-            let why =
-                "its files are restored, but it is no volume: volumes are not nested, and begin as empty directories";
-            return if self.attributes.inode == self.shared.top {
-                Ok(())
-            } else {
-                Err(Error::Unrestorable(why.to_owned()))
-            };
+        let file = cluster.client.lookup(self.inode, name).await?;
+        let indexes = cluster.pieces_to_read(&file, None).await?;
+        Ok(cluster.content(file, indexes))
+    }
+
+    async fn enter(&self, _: &ValidName, present: &Inode) -> Result<Arc<dyn Directory>> {
+        let (inode, above) = (present.id.inode, self.state.lock().0);
+        let volume = self.shared.volumes.id_at(inode).unwrap_or(above);
+        let state = (volume, present.policy.unwrap_or_default());
+        Ok(Arc::new(Self::new(&self.shared, inode, state)))
+    }
+
+    async fn make_directory(&self, name: &ValidName, _: &Inode) -> Result<(Arc<dyn Directory>, FileId)> {
+        let made = self.shared.cluster.client.mkdir(ROOT, self.inode, name, 0o700).await?;
+        let mut directory = Self::new(&self.shared, made.inode, (made.volume, made.policy));
+        directory.is_new = true;
+        Ok((Arc::new(directory), FileId::in_cluster(made.inode)))
+    }
+
+    async fn prepare(&self, wanted: &Inode, access: Option<&AccessChange>) -> Result<()> {
+        let (shared, (mut volume, present)) = (&self.shared, *self.state.lock());
+        if wanted.volume.is_some()
+            && volume == VolumeId::DEFAULT
+            && self.inode != InodeId::ROOT
+            && shared.cluster.attributes(self.inode).await?.length_bytes == 0
+        {
+            volume = shared.make_volume(self.inode).await?;
         }
-        cluster.client.sync_all().await?;
-        self.shared.set_limits(&self.attributes, settings).await
+        shared.set_access(self.inode, access).await?;
+        let policy = shared.while_copying(wanted.policy.unwrap_or(present));
+        shared.set_policy(self.inode, present, Some(policy)).await?;
+        *self.state.lock() = (volume, policy);
+        if shared.reach == Reach::Standby && wanted.volume.is_some() {
+            shared.volumes.lift_limits(&shared.cluster.admin, self.inode).await?;
+        }
+        Ok(())
+    }
+
+    async fn finish(&self, wanted: &Inode) -> Result<()> {
+        let shared = &self.shared;
+        if self.is_new || plan::attributes(wanted, &self.describe(wanted).await?).is_some() {
+            shared.set_attributes(self.inode, wanted).await?;
+        }
+        // Whoever restores into a volume wants only the files of another.
+        let may_be_plain =
+            self.inode == shared.top || (shared.reach == Reach::AllVolumes && self.state.lock().0 != VolumeId::DEFAULT);
+        match (&wanted.volume, shared.volumes.id_at(self.inode)) {
+            (Some(settings), Some(_)) => {
+                shared.cluster.client.sync_all().await?;
+                shared.volumes.set(&shared.cluster.admin, self.inode, settings).await
+            }
+            (Some(_), None) if !may_be_plain => Err(Error::Unrestorable(
+                "its files are restored, but it is no volume: volumes are not nested, and begin as empty directories"
+                    .to_owned(),
+            )),
+            _ => Ok(()),
+        }
     }
 
     async fn remove(&self, name: &ValidName) -> Result<()> {
-        let client = &self.shared.cluster.client;
-        // Each directory comes twice: to be emptied, and to be removed.
-        let mut left = vec![(self.attributes.inode, name.clone(), false)];
-        while let Some((parent, name, is_emptied)) = left.pop() {
-            let found = match client.lookup(parent, &name).await {
-                Err(error) if error.code == ErrorCode::NotFound => continue,
-                found => found?,
+        let (shared, cluster) = (&self.shared, &self.shared.cluster);
+        // The directories that are being emptied, each with its parent and its name.
+        let mut above: Vec<(InodeId, ValidName, InodeId, DirectoryReader)> = Vec::new();
+        let mut next = Some((self.inode, name.clone()));
+        loop {
+            if let Some((parent, name)) = next.take() {
+                match cluster.client.lookup(parent, &name).await {
+                    Err(error) if error.code == ErrorCode::NotFound => {}
+                    Err(error) => return Err(error.into()),
+                    Ok(found) if self.is_foreign(&found) && above.is_empty() => return Err(Error::OtherVolume),
+                    Ok(found) if self.is_foreign(&found) => {
+                        return Err(Error::Unrestorable("it has another volume, and so stays".to_owned()));
+                    }
+                    Ok(found) if found.kind != FileKind::Directory => {
+                        cluster.client.unlink(ROOT, parent, &name).await?;
+                    }
+                    Ok(Attributes { inode, policy, .. }) => {
+                        shared
+                            .set_policy(inode, policy, Some(shared.while_copying(policy)))
+                            .await?;
+                        if shared.reach == Reach::Standby {
+                            shared.volumes.release(&cluster.admin, inode).await?;
+                        }
+                        above.push((parent, name, inode, DirectoryReader::new(inode)));
+                    }
+                }
+            }
+            let Some((parent, name, inode, reader)) = above.last_mut() else {
+                return Ok(());
             };
-            if self.is_foreign(&found) {
-                return Err(other_volume());
-            } else if found.kind != FileKind::Directory {
-                client.unlink(ROOT, parent, &name).await?;
-            } else if is_emptied {
-                client.rmdir(ROOT, parent, &name).await?;
-            } else {
-                self.shared
-                    .set_trash(found.inode, found.policy, TrashTime::default())
-                    .await?;
-                left.push((parent, name, true));
-                left.extend(
-                    self.shared
-                        .listed(found.inode)
-                        .await?
-                        .into_iter()
-                        .map(|entry| (found.inode, entry.name, false)),
-                );
+            next = reader.next_name(cluster).await?.map(|name| (*inode, name));
+            if next.is_none() {
+                cluster.client.rmdir(ROOT, *parent, name).await?;
+                above.pop();
             }
         }
-        Ok(())
     }
 
-    async fn rename(&self, from: &ValidName, to: &ValidName) -> Result<()> {
-        let (client, parent) = (&self.shared.cluster.client, self.attributes.inode);
-        match client.rename(ROOT, parent, from, parent, to, RenameMode::Replace).await {
-            Err(error) if error.code == ErrorCode::IsDirectory => Err(ErrorCode::Exists.into()),
-            renamed => Ok(renamed?),
-        }
+    async fn rename(&self, from: &ValidName, to: &ValidName, mode: RenameMode) -> Result<()> {
+        let (client, parent) = (&self.shared.cluster.client, self.inode);
+        Ok(client.rename(ROOT, parent, from, parent, to, mode).await?)
     }
 
-    async fn make(&self, name: &ValidName, node: &Node) -> Result<()> {
-        let (client, parent) = (&self.shared.cluster.client, self.attributes.inode);
-        let made = match &node.body {
-            Body::Symlink(target) => client.symlink(ROOT, parent, name, target).await?,
-            Body::Special { kind, rdev } => client.mknod(ROOT, parent, name, *kind, 0, *rdev).await?,
-            Body::File { .. } | Body::Directory { .. } => return Err(ErrorCode::InvalidArgument.into()),
-        };
-        self.shared
-            .set_rules(&made, node, (self.as_parent(), Found::New))
-            .await?;
-        self.shared.set_attributes(&made, node, None).await
-    }
-
-    async fn link(&self, name: &ValidName, path: &[ValidName]) -> Result<()> {
-        let (client, mut inode) = (&self.shared.cluster.client, self.shared.top);
-        for name in path {
-            inode = client.lookup(inode, name).await?.inode;
-        }
-        client.link(ROOT, inode, self.attributes.inode, name).await?;
-        Ok(())
-    }
-
-    async fn create(&self, name: &ValidName) -> Result<Box<dyn File>> {
-        let (attributes, handle) = self
-            .shared
-            .cluster
-            .client
-            .create(ROOT, self.attributes.inode, name, 0o600, IfExists::Fail)
-            .await?;
-        Ok(self.opened(attributes, handle, Found::New))
-    }
-
-    async fn open(&self, name: &ValidName) -> Result<Option<Box<dyn File>>> {
+    async fn link(&self, name: &ValidName, anchor: &Anchor) -> Result<()> {
         let client = &self.shared.cluster.client;
-        let found = match client.lookup(self.attributes.inode, name).await.map_err(Error::from) {
-            Ok(found) if found.kind == FileKind::Regular => found,
-            Err(error) if !error.is_absent() => return Err(error),
-            _ => return Ok(None),
+        client.link(ROOT, anchor.id.inode, self.inode, name).await?;
+        Ok(())
+    }
+
+    async fn make(&self, name: &ValidName, wanted: &Inode) -> Result<FileId> {
+        let (client, parent) = (&self.shared.cluster.client, self.inode);
+        let made = match &wanted.kind {
+            Kind::Symlink(target) => client.symlink(ROOT, parent, name, target).await?,
+            Kind::Special { kind, rdev } => client.mknod(ROOT, parent, name, *kind, 0, *rdev).await?,
+            Kind::File { .. } | Kind::Directory => return Err(ErrorCode::InvalidArgument.into()),
         };
-        let (attributes, handle, _) = client
-            .open(
-                found.inode,
-                OpenMode {
-                    write: true,
-                    ..OpenMode::default()
-                },
-            )
-            .await?;
-        Ok(Some(self.opened(attributes, handle, Found::Existing)))
+        Ok(FileId::in_cluster(made.inode))
+    }
+
+    async fn create(&self, name: &ValidName) -> Result<(Box<dyn File>, FileId)> {
+        let client = &self.shared.cluster.client;
+        let (made, handle) = client.create(ROOT, self.inode, name, 0o600, IfExists::Fail).await?;
+        Ok((self.opened(made.inode, handle), FileId::in_cluster(made.inode)))
+    }
+
+    async fn open(&self, _: &ValidName, id: FileId) -> Result<Box<dyn File>> {
+        let mode = OpenMode {
+            write: true,
+            ..OpenMode::default()
+        };
+        let (_, handle, _) = self.shared.cluster.client.open(id.inode, mode).await?;
+        Ok(self.opened(id.inode, handle))
+    }
+
+    async fn adjust(&self, (_, id): (&ValidName, FileId), wanted: &Inode, access: Option<&AccessChange>) -> Result<()> {
+        self.shared.set_access(id.inode, access).await?;
+        self.shared.set_attributes(id.inode, wanted).await
     }
 
     async fn sync(&self) -> Result<()> {
@@ -499,55 +390,49 @@ impl Directory for InCluster {
 }
 
 #[async_trait]
-impl File for OpenFile {
-    async fn write(&self, offset: u64, bytes: Bytes) -> Result<()> {
-        self.shared.cluster.client.write(self.handle, offset, bytes).await?;
-        Ok(())
+impl Names for (Arc<Cluster>, DirectoryReader) {
+    async fn next(&mut self) -> Result<Vec<ValidName>> {
+        let page = self.1.next(&self.0, u64::MAX).await?;
+        Ok(page.into_iter().map(|listed| listed.name).collect())
     }
+}
 
-    async fn empty(&self) -> Result<()> {
-        let (client, inode) = (&self.shared.cluster.client, self.attributes.inode);
-        client
-            .set_attributes(ROOT, inode, SetAttributes::default(), Some(0), Some(self.handle))
-            .await?;
+struct OpenFile {
+    cluster: Arc<Cluster>,
+    inode: InodeId,
+    handle: FileHandleId,
+}
+
+#[async_trait]
+impl File for OpenFile {
+    async fn write(&self, run: Run) -> Result<()> {
+        self.cluster.client.write(self.handle, run.offset, run.bytes).await?;
         Ok(())
     }
 
     async fn punch(&self, offset: u64, length: u64) -> Result<()> {
-        Ok(self
-            .shared
-            .cluster
-            .client
-            .punch(ROOT, self.handle, (offset, length))
-            .await?)
+        Ok(self.cluster.client.punch(ROOT, self.handle, (offset, length)).await?)
     }
 
-    async fn finish(&self, node: &Node) -> Result<()> {
-        let (client, inode) = (&self.shared.cluster.client, self.attributes.inode);
-        client.flush(self.handle).await?;
-        if client.attributes(inode).await?.length_bytes != node.length() {
+    async fn set_length(&self, length: u64) -> Result<()> {
+        let (client, handle) = (&self.cluster.client, self.handle);
+        let flushed = client.flush(handle).await;
+        if client.attributes(self.inode).await?.length_bytes != length {
+            let nothing = SetAttributes::default();
             client
-                .set_attributes(
-                    ROOT,
-                    inode,
-                    SetAttributes::default(),
-                    Some(node.length()),
-                    Some(self.handle),
-                )
+                .set_attributes(ROOT, self.inode, nothing, Some(length), Some(handle))
                 .await?;
         }
-        self.shared
-            .set_rules(&self.attributes, node, (self.parent, self.found))
-            .await?;
-        self.shared
-            .set_attributes(&self.attributes, node, Some(self.handle))
-            .await?;
-        Ok(client.flush(self.handle).await?)
+        Ok(flushed?)
+    }
+
+    async fn sync(&self) -> Result<()> {
+        Ok(self.cluster.client.fsync(self.handle, SyncScope::All).await?)
     }
 }
 
 impl Drop for OpenFile {
     fn drop(&mut self) {
-        let _ = self.shared.cluster.client.release(self.handle);
+        let _ = self.cluster.client.release(self.handle);
     }
 }

@@ -1,194 +1,278 @@
-//! A directory of this machine. It has no place for access lists, policies and volumes.
-//!
-//! The calls block their thread, which only this restore uses.
+//! A directory of this machine. It has no place for volumes. If it is on a mount, access lists and
+//! policies can reach it as extended attributes.
 
-use std::ffi::OsStr;
-use std::os::fd::{AsRawFd as _, OwnedFd};
-use std::os::unix::ffi::OsStrExt as _;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use dfs_common::wire::namespace::FileKind;
-use dfs_common::{Timestamp, ValidName};
-use rustix::fs::{self, AtFlags, FallocateFlags, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid, XattrFlags};
+use dfs_common::access::ACCESS_ATTRIBUTE;
+use dfs_common::policy::ATTRIBUTE_PREFIX;
+use dfs_common::wire::namespace::{FileKind, RenameMode};
+use dfs_common::{Owner, Timestamp, ValidName};
+use rustix::fs::{
+    self, Advice, AtFlags, FallocateFlags, FileType, Mode, OFlags, RenameFlags, Timespec, Timestamps, XattrFlags,
+};
 use rustix::io::Errno;
+use rustix::process::{getegid, geteuid, getgroups};
 
-use super::{ACLS, Directory, File, Found};
+use crate::copy::plan::{self, AccessChange};
+use crate::copy::{self, Anchor, Content, Directory, FileId, Inode, Kind, Names, Run};
 use crate::error::{Error, Result};
-use crate::format::{Body, Node};
+use crate::local::{self, Excluded, Holes, LocalContent, NameReader, path_in, path_of};
 
-const UNFOLLOWED: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC);
 const SET_ID: u32 = 0o6000;
+const DIRECTORY: OFlags = OFlags::PATH.union(OFlags::DIRECTORY);
+/// The machine or the cluster gives these to a copy, so they may lack in the original: labels of
+/// security modules, and the settings of buckets and of Kubernetes' volumes.
+const ASSIGNED: [&[u8]; 4] = [b"security.", b"system.nfs4_acl", b"user.s3.", b"user.csi."];
 
-#[derive(Clone)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owners {
+    /// An owner that cannot be set is a problem.
+    Required,
+    /// Only root can give files away. For others they stay their own, as with tar(1).
+    IfPermitted,
+    Dropped,
+}
+
+#[derive(Debug)]
+pub struct LocalTarget {
+    pub owners: Owners,
+    pub excluded: Excluded,
+}
+
+struct Shared {
+    target: LocalTarget,
+    top: File,
+    /// The uid and the groups of a caller who is not root.
+    user: Option<(u32, Vec<u32>)>,
+}
+
 struct Local {
-    top: Arc<OwnedFd>,
-    own: Arc<OwnedFd>,
+    shared: Arc<Shared>,
+    own: File,
 }
 
-pub fn local_directory(path: &Path) -> Result<Arc<dyn Directory>> {
-    let top = Arc::new(fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?);
-    Ok(Arc::new(Local {
-        own: Arc::clone(&top),
-        top,
-    }))
+impl LocalTarget {
+    pub fn open(self, path: &Path) -> io::Result<Arc<dyn Directory>> {
+        let (top, mut groups) = (File::open(path)?, getgroups()?);
+        groups.push(getegid());
+        let user = (geteuid().as_raw(), groups.iter().map(|gid| gid.as_raw()).collect());
+        Ok(Arc::new(Local {
+            own: local::open(&top, b".", DIRECTORY)?,
+            shared: Arc::new(Shared {
+                target: self,
+                top,
+                user: Some(user).filter(|(uid, _)| *uid != 0),
+            }),
+        }))
+    }
 }
 
-fn open_directory(parent: &OwnedFd, name: &[u8]) -> Result<OwnedFd, Errno> {
-    fs::openat(parent, name, OFlags::DIRECTORY | UNFOLLOWED, Mode::empty())
+fn unreadable(error: impl Into<io::Error>) -> Error {
+    Error::ReadBack(error.into())
 }
 
-fn path_of(descriptor: &impl std::os::fd::AsFd) -> PathBuf {
-    format!("/proc/self/fd/{}", descriptor.as_fd().as_raw_fd()).into()
-}
-
-fn times(node: &Node) -> Timestamps {
-    let time = |time: Timestamp| Timespec {
-        tv_sec: time.to_parts().0,
-        tv_nsec: time.to_parts().1.into(),
+fn set_xattr(path: &Path, name: &[u8], value: Option<&[u8]>) -> Result<()> {
+    let set = match value {
+        Some(value) => fs::setxattr(path, name, value, XattrFlags::empty()),
+        None => fs::removexattr(path, name),
     };
-    Timestamps {
-        last_access: time(node.atime),
-        last_modification: time(node.mtime),
-    }
-}
-
-/// Sets the owner, and returns the mode. Only root can give files away; for others they stay
-/// their own, as with tar(1), and must not become setuid.
-fn set_owner(descriptor: &impl std::os::fd::AsFd, node: &Node) -> Result<Mode> {
-    let (uid, gid) = (
-        Some(Uid::from_raw_unchecked(node.uid)),
-        Some(Gid::from_raw_unchecked(node.gid)),
-    );
-    match fs::chownat(descriptor, "", uid, gid, AtFlags::EMPTY_PATH) {
-        Ok(()) => Ok(Mode::from_raw_mode(node.mode)),
-        Err(Errno::PERM) if !rustix::process::geteuid().is_root() => Ok(Mode::from_raw_mode(node.mode & !SET_ID)),
-        Err(errno) => Err(errno.into()),
-    }
-}
-
-/// In reverse, `user.*` comes before the lists that may forbid it.
-fn set_xattrs(node: &Node, set: impl Fn(&[u8], &[u8]) -> Result<(), Errno>) -> Result<()> {
-    let failures = node
-        .xattrs
-        .iter()
-        .rev()
-        .filter_map(|(name, value)| Some((name, set(name, value).err()?)));
-    match failures.collect::<Vec<_>>().first() {
-        Some((name, errno)) => Err(Error::Unrestorable(format!(
-            "it cannot get the attribute {}: {errno}",
+    set.map_err(|errno| match Error::from(errno) {
+        error if error.is_local() || errno == Errno::NOSPC => Error::Unrestorable(format!(
+            "its copy cannot get the attribute {0}: {errno}; an import leaves it out with --exclude-xattr {0}",
             name.escape_ascii()
-        ))),
-        None => Ok(()),
+        )),
+        error => error,
+    })
+}
+
+impl Shared {
+    /// The attributes that it lists, and those of `wanted` that a mount has without listing them.
+    fn xattrs(&self, path: &Path, wanted: &Inode) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+        let is_assigned =
+            |name: &[u8]| name != b"security.capability" && ASSIGNED.iter().any(|it| name.starts_with(it));
+        let mut names = local::xattr_names(path).map_err(unreadable)?;
+        names.retain(|name| wanted.xattrs.contains_key(name) || !(is_assigned(name) || self.target.excluded.has(name)));
+        let unlisted = wanted.xattrs.keys();
+        names.extend(
+            unlisted
+                .filter(|it| it.starts_with(ATTRIBUTE_PREFIX.as_bytes()))
+                .cloned(),
+        );
+        local::xattrs(path, names.into_iter()).map_err(unreadable)
+    }
+
+    /// `path` leads to it without following a symlink.
+    fn describe(&self, held: &File, path: &Path, wanted: &Inode) -> Result<Inode> {
+        let mut inode = local::describe(&held.metadata().map_err(unreadable)?, path).map_err(unreadable)?;
+        if wanted.is_directory() == inode.is_directory() {
+            inode.xattrs = self.xattrs(&path_of(held), wanted)?;
+        }
+        Ok(inode)
+    }
+
+    /// Sets as much as it can, and returns the first problem. The order matters: a change of the
+    /// owner clears setuid bits and capabilities, and an ACL or a mode may forbid further changes.
+    fn set_attributes(&self, held: &File, wanted: &Inode) -> Result<()> {
+        let (path, found) = (path_of(held), fs::fstat(held).map_err(unreadable)?);
+        let owned = match wanted.owner {
+            Some(Owner { uid, gid }) if (uid, gid) != (found.st_uid, found.st_gid) => {
+                std::os::unix::fs::chown(&path, Some(uid), Some(gid)).map_err(|error| {
+                    Error::Unrestorable(format!(
+                        "its copy cannot get the owner {uid}:{gid}: {error}; that needs root on a host's mount, or \
+                         --no-owners for an import"
+                    ))
+                })
+            }
+            _ => Ok(()),
+        };
+        let (present, mut xattrs) = (self.xattrs(&path, wanted)?, Ok(()));
+        for name in present.keys().filter(|name| !wanted.xattrs.contains_key(*name)) {
+            xattrs = xattrs.and(set_xattr(&path, name, None));
+        }
+        // In reverse, `user.*` comes before the ACLs.
+        for (name, value) in wanted.xattrs.iter().rev() {
+            if present.get(name) != Some(value) {
+                xattrs = xattrs.and(set_xattr(&path, name, Some(value)));
+            }
+        }
+        // A program must never become setuid for another owner than its own.
+        let mode = if owned.is_ok() {
+            wanted.mode
+        } else {
+            wanted.mode & !SET_ID
+        };
+        let mode = match FileType::from_raw_mode(found.st_mode) {
+            FileType::Symlink => Ok(()),
+            _ => fs::chmod(&path, Mode::from_raw_mode(mode)),
+        };
+        let time = |time: Timestamp| Timespec {
+            tv_sec: time.to_parts().0,
+            tv_nsec: time.to_parts().1.into(),
+        };
+        let times = Timestamps {
+            last_access: time(wanted.atime),
+            last_modification: time(wanted.mtime),
+        };
+        let times = fs::utimensat(fs::CWD, &path, &times, AtFlags::empty());
+        owned.and(xattrs).and(mode.and(times).map_err(Error::from))
     }
 }
 
-/// A change of the owner clears setuid bits and capabilities, so it comes first.
-fn set_attributes(descriptor: &impl std::os::fd::AsFd, node: &Node) -> Result<()> {
-    let mode = set_owner(descriptor, node)?;
-    if fs::flistxattr(descriptor, &mut [0_u8; 1][..]) == Err(Errno::RANGE) {
-        for name in ACLS.into_iter().filter(|name| !node.xattrs.contains_key(*name)) {
-            let _ = fs::fremovexattr(descriptor, name);
-        }
+impl Local {
+    fn at(&self, own: File) -> Arc<dyn Directory> {
+        let shared = Arc::clone(&self.shared);
+        Arc::new(Self { shared, own })
     }
-    let xattrs = set_xattrs(node, |name, value| {
-        fs::fsetxattr(descriptor, name, value, XattrFlags::empty())
-    });
-    fs::fchmod(descriptor, mode)?;
-    fs::futimens(descriptor, &times(node))?;
-    xattrs
+
+    /// Somebody may have put another file under the name meanwhile.
+    fn reopen(&self, (name, id): (&ValidName, FileId), flags: OFlags) -> Result<File> {
+        let file = local::open(&self.own, name.as_bytes(), flags)?;
+        if local::id_of(&file.metadata()?) != id {
+            return Err(Error::Unrestorable("its copy was replaced meanwhile".to_owned()));
+        }
+        Ok(file)
+    }
 }
 
 #[async_trait]
 impl Directory for Local {
-    async fn names(&self) -> Result<Vec<ValidName>> {
-        let entries = std::fs::read_dir(path_of(&self.own))?;
-        entries
-            .map(|entry| Ok(ValidName::new(entry?.file_name().as_bytes())?))
-            .collect()
-    }
-
-    async fn enter(&self, name: &ValidName) -> Result<(Arc<dyn Directory>, Found)> {
-        let found = match fs::mkdirat(&self.own, name.as_bytes(), Mode::RWXU) {
-            Err(Errno::EXIST) => Found::Existing,
-            made => made.map(|()| Found::New)?,
+    fn adapt(&self, wanted: &mut Inode) {
+        (wanted.policy, wanted.access, wanted.volume) = (None, None, None);
+        let is_kept = match (self.shared.target.owners, &self.shared.user, wanted.owner) {
+            (Owners::Dropped, ..) => false,
+            (Owners::IfPermitted, Some((uid, groups)), Some(owner)) => owner.uid == *uid && groups.contains(&owner.gid),
+            _ => true,
         };
-        let own = open_directory(&self.own, name.as_bytes()).map_err(|errno| match errno {
-            Errno::NOTDIR | Errno::LOOP => Errno::EXIST,
-            errno => errno,
-        })?;
-        Ok((
-            Arc::new(Self {
-                top: Arc::clone(&self.top),
-                own: Arc::new(own),
-            }),
-            found,
-        ))
+        if !is_kept {
+            wanted.owner = None;
+            wanted.mode &= if wanted.is_directory() { !0 } else { !SET_ID };
+        }
     }
 
-    async fn prepare(&self, _: &Node) -> Result<Arc<dyn Directory>> {
-        Ok(Arc::new(self.clone()))
+    async fn describe(&self, wanted: &Inode) -> Result<Inode> {
+        self.shared.describe(&self.own, &path_of(&self.own), wanted)
     }
 
-    async fn finish(&self, node: &Node) -> Result<()> {
-        set_attributes(&self.own, node)
+    async fn names(&self) -> Result<Box<dyn Names>> {
+        Ok(Box::new(NameReader::open(&self.own).map_err(unreadable)?))
+    }
+
+    async fn look(&self, name: &ValidName, wanted: &Inode) -> Result<Option<Inode>> {
+        let held = match local::open(&self.own, name.as_bytes(), OFlags::PATH) {
+            Err(Errno::NOENT) => return Ok(None),
+            held => held.map_err(unreadable)?,
+        };
+        let path = path_in(&self.own, name.as_bytes());
+        self.shared.describe(&held, &path, wanted).map(Some)
+    }
+
+    async fn content(&self, name: &ValidName) -> Result<Box<dyn Content>> {
+        let file = local::open_to_read(&self.own, name.as_bytes(), OFlags::RDONLY).map_err(unreadable)?;
+        // What the kernel has kept of the writes would prove nothing about the cluster.
+        fs::fadvise(&file, 0, None, Advice::DontNeed).map_err(unreadable)?;
+        Ok(Box::new(LocalContent::new(file, Holes::Reported, Error::ReadBack)?))
+    }
+
+    async fn enter(&self, name: &ValidName, present: &Inode) -> Result<Arc<dyn Directory>> {
+        Ok(self.at(self.reopen((name, present.id), DIRECTORY)?))
+    }
+
+    async fn make_directory(&self, name: &ValidName, _: &Inode) -> Result<(Arc<dyn Directory>, FileId)> {
+        fs::mkdirat(&self.own, name.as_bytes(), Mode::RWXU)?;
+        let own = local::open(&self.own, name.as_bytes(), DIRECTORY)?;
+        let id = local::id_of(&own.metadata()?);
+        Ok((self.at(own), id))
+    }
+
+    async fn prepare(&self, wanted: &Inode, _: Option<&AccessChange>) -> Result<()> {
+        let (path, mode) = (path_of(&self.own), fs::fstat(&self.own)?.st_mode);
+        // Only root can write to a directory whose mode forbids it.
+        if mode & 0o700 != 0o700 {
+            let _ = fs::chmod(&path, Mode::from_raw_mode(mode | 0o700));
+        }
+        // Only new entries inherit a list. `finish` reports a failure.
+        if let Some((name, list)) = wanted.xattrs.get_key_value(ACCESS_ATTRIBUTE.as_bytes())
+            && self.shared.xattrs(&path, wanted)?.get(name) != Some(list)
+        {
+            let _ = set_xattr(&path, name, Some(list));
+        }
+        Ok(())
+    }
+
+    async fn finish(&self, wanted: &Inode) -> Result<()> {
+        match plan::attributes(wanted, &self.describe(wanted).await?) {
+            Some(_) => self.shared.set_attributes(&self.own, wanted),
+            None => Ok(()),
+        }
     }
 
     async fn remove(&self, name: &ValidName) -> Result<()> {
         match fs::unlinkat(&self.own, name.as_bytes(), AtFlags::empty()) {
-            Err(Errno::ISDIR) => Ok(std::fs::remove_dir_all(
-                path_of(&self.own).join(OsStr::from_bytes(name.as_bytes())),
-            )?),
+            Err(Errno::ISDIR) => Ok(std::fs::remove_dir_all(path_in(&self.own, name.as_bytes()))?),
             Err(Errno::NOENT) => Ok(()),
             removed => Ok(removed?),
         }
     }
 
-    async fn rename(&self, from: &ValidName, to: &ValidName) -> Result<()> {
-        match fs::renameat(&self.own, from.as_bytes(), &self.own, to.as_bytes()) {
-            Err(Errno::ISDIR) => Err(Errno::EXIST.into()),
-            renamed => Ok(renamed?),
+    async fn rename(&self, from: &ValidName, to: &ValidName, mode: RenameMode) -> Result<()> {
+        let rename = |flags| fs::renameat_with(&self.own, from.as_bytes(), &self.own, to.as_bytes(), flags);
+        if mode.replaces() {
+            return Ok(rename(RenameFlags::empty())?);
         }
+        Ok(rename(RenameFlags::NOREPLACE)?)
     }
 
-    async fn make(&self, name: &ValidName, node: &Node) -> Result<()> {
-        let name = name.as_bytes();
-        match &node.body {
-            Body::Symlink(target) => fs::symlinkat(target.as_slice(), &self.own, name)?,
-            Body::Special { kind, rdev } => {
-                let kind = match kind {
-                    FileKind::BlockDevice => FileType::BlockDevice,
-                    FileKind::CharDevice => FileType::CharacterDevice,
-                    FileKind::Socket => FileType::Socket,
-                    _ => FileType::Fifo,
-                };
-                fs::mknodat(&self.own, name, kind, Mode::empty(), (*rdev).into())?;
-            }
-            Body::File { .. } | Body::Directory { .. } => return Err(Errno::INVAL.into()),
-        }
-        let made = fs::openat(&self.own, name, OFlags::PATH | UNFOLLOWED, Mode::empty())?;
-        let (mode, path) = (
-            set_owner(&made, node)?,
-            path_of(&self.own).join(OsStr::from_bytes(name)),
-        );
-        let xattrs = set_xattrs(node, |name, value| {
-            fs::lsetxattr(&path, name, value, XattrFlags::empty())
-        });
-        if FileType::from_raw_mode(fs::fstat(&made)?.st_mode) != FileType::Symlink {
-            fs::chmod(path_of(&made), mode)?;
-        }
-        fs::utimensat(&self.own, name, &times(node), AtFlags::SYMLINK_NOFOLLOW)?;
-        xattrs
-    }
-
-    async fn link(&self, name: &ValidName, path: &[ValidName]) -> Result<()> {
+    async fn link(&self, name: &ValidName, anchor: &Anchor) -> Result<()> {
+        let path = anchor.path.names();
         let (last, above) = path.split_last().ok_or(Errno::INVAL)?;
-        let from = above
-            .iter()
-            .try_fold(self.top.try_clone()?, |at, name| open_directory(&at, name.as_bytes()))?;
+        let descend = |at: File, name: &ValidName| local::open(&at, name.as_bytes(), DIRECTORY);
+        let from = above.iter().try_fold(self.shared.top.try_clone()?, descend)?;
         Ok(fs::linkat(
             from,
             last.as_bytes(),
@@ -198,49 +282,74 @@ impl Directory for Local {
         )?)
     }
 
-    async fn create(&self, name: &ValidName) -> Result<Box<dyn File>> {
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | UNFOLLOWED;
-        Ok(Box::new(std::fs::File::from(fs::openat(
-            &self.own,
-            name.as_bytes(),
-            flags,
-            Mode::RUSR | Mode::WUSR,
-        )?)))
+    async fn make(&self, name: &ValidName, wanted: &Inode) -> Result<FileId> {
+        let name = name.as_bytes();
+        match &wanted.kind {
+            Kind::Symlink(target) => fs::symlinkat(target.as_slice(), &self.own, name)?,
+            Kind::Special { kind, rdev } => {
+                let kind = match kind {
+                    FileKind::BlockDevice => FileType::BlockDevice,
+                    FileKind::CharDevice => FileType::CharacterDevice,
+                    FileKind::Socket => FileType::Socket,
+                    _ => FileType::Fifo,
+                };
+                fs::mknodat(&self.own, name, kind, Mode::RUSR | Mode::WUSR, (*rdev).into())?;
+            }
+            Kind::File { .. } | Kind::Directory => return Err(Errno::INVAL.into()),
+        }
+        Ok(local::id_of(&std::fs::symlink_metadata(path_in(&self.own, name))?))
     }
 
-    /// A local file may have a name outside the target, so it is always made anew.
-    async fn open(&self, _: &ValidName) -> Result<Option<Box<dyn File>>> {
-        Ok(None)
+    async fn create(&self, name: &ValidName) -> Result<(Box<dyn copy::File>, FileId)> {
+        let file = local::open(
+            &self.own,
+            name.as_bytes(),
+            OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL,
+        )?;
+        let id = local::id_of(&file.metadata()?);
+        Ok((Box::new(file), id))
+    }
+
+    async fn open(&self, name: &ValidName, id: FileId) -> Result<Box<dyn copy::File>> {
+        Ok(Box::new(self.reopen((name, id), OFlags::WRONLY)?))
+    }
+
+    async fn adjust(&self, at: (&ValidName, FileId), wanted: &Inode, _: Option<&AccessChange>) -> Result<()> {
+        self.shared.set_attributes(&self.reopen(at, OFlags::PATH)?, wanted)
     }
 
     async fn sync(&self) -> Result<()> {
-        Ok(fs::syncfs(&self.top)?)
+        Ok(fs::syncfs(&self.shared.top)?)
     }
 }
 
 #[async_trait]
-impl File for std::fs::File {
-    async fn write(&self, offset: u64, bytes: Bytes) -> Result<()> {
-        Ok(self.write_all_at(&bytes, offset)?)
+impl Names for NameReader {
+    async fn next(&mut self) -> Result<Vec<ValidName>> {
+        self.page().map_err(unreadable)
     }
+}
 
-    async fn empty(&self) -> Result<()> {
-        Ok(self.set_len(0)?)
+#[async_trait]
+impl copy::File for File {
+    async fn write(&self, run: Run) -> Result<()> {
+        Ok(self.write_all_at(&run.bytes, run.offset)?)
     }
 
     async fn punch(&self, offset: u64, length: u64) -> Result<()> {
-        Ok(fs::fallocate(
-            self,
-            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
-            offset,
-            length,
-        )?)
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        Ok(fs::fallocate(self, flags, offset, length)?)
     }
 
-    async fn finish(&self, node: &Node) -> Result<()> {
-        if self.metadata()?.len() != node.length() {
-            self.set_len(node.length())?;
+    async fn set_length(&self, length: u64) -> Result<()> {
+        if fs::seek(self, fs::SeekFrom::End(0))? != length {
+            self.set_len(length)?;
         }
-        set_attributes(self, node)
+        // A mount may report a failed write only at a close.
+        Ok(nix::unistd::close(self.try_clone()?).map_err(io::Error::from)?)
+    }
+
+    async fn sync(&self) -> Result<()> {
+        Ok(self.sync_all()?)
     }
 }

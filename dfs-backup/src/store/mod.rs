@@ -1,154 +1,87 @@
 //! The place of a repository: a directory, or a prefix in an S3 bucket.
 
 mod http;
+mod location;
+mod s3;
 
-use std::fmt;
 use std::ops::Range;
-use std::path::PathBuf;
-use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
-use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload, RetryConfig};
+use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutPayload};
 
+use self::http::OBJECT_MAX_BYTES;
+pub use self::location::Location;
 use crate::error::{Error, Fault, Result};
 
-/// A server that is busy or restarts gets about half a minute.
-const RETRIES: usize = 12;
-const BACKOFF: BackoffConfig = BackoffConfig {
-    init_backoff: Duration::from_millis(200),
-    max_backoff: Duration::from_secs(5),
-    base: 3.0,
-};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Location {
-    Directory(PathBuf),
-    /// Without an endpoint, the environment names one, or it is Amazon's.
-    S3 {
-        endpoint: Option<String>,
-        bucket: String,
-        prefix: String,
-    },
-}
-
-impl FromStr for Location {
-    type Err = Error;
-
-    fn from_str(text: &str) -> Result<Self> {
-        let unclear = || {
-            Error::Usage("a repository is a directory, s3://BUCKET/PREFIX, or https://HOST/BUCKET/PREFIX".to_owned())
-        };
-        let text = text
-            .strip_prefix("s3:")
-            .filter(|rest| rest.starts_with("http"))
-            .unwrap_or(text);
-        let (scheme, rest) = text.split_once("://").unwrap_or(("file", text));
-        let scheme = scheme.to_ascii_lowercase();
-        if scheme == "file" {
-            let path = std::path::absolute(rest).map_err(|_| unclear())?;
-            return Ok(Self::Directory(path.components().collect()));
-        }
-        // The text is shown and stored, so it must not have a secret.
-        if rest.contains(['@', '?']) {
-            return Err(Error::Usage(
-                "give the keys in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, not in the URL".to_owned(),
-            ));
-        }
-        let mut parts = rest.split('/').filter(|part| !part.is_empty());
-        let endpoint = match scheme.as_str() {
-            "s3" => None,
-            "http" | "https" => Some(format!("{scheme}://{}", parts.next().ok_or_else(unclear)?)),
-            _ => return Err(unclear()),
-        };
-        let bucket = parts.next().ok_or_else(unclear)?.to_owned();
-        Ok(Self::S3 {
-            endpoint,
-            bucket,
-            prefix: parts.collect::<Vec<_>>().join("/"),
-        })
-    }
-}
-
-impl fmt::Display for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Directory(path) => write!(f, "{}", path.display()),
-            Self::S3 {
-                endpoint,
-                bucket,
-                prefix,
-            } => {
-                let url = format!("{}/{bucket}/{prefix}", endpoint.as_deref().unwrap_or("s3:/"));
-                f.write_str(url.trim_end_matches('/'))
-            }
-        }
-    }
-}
+/// The first read of an object, which tells its size. Only packs and manifests can be larger.
+const SMALL_BYTES: u64 = 64 << 10;
 
 /// Objects by name. Writing one is atomic and durable.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) location: Location,
     objects: Arc<dyn ObjectStore>,
-}
-
-fn bucket(endpoint: Option<&str>, name: &str) -> Result<AmazonS3Builder> {
-    // Without keys, the library would ask the address of a cloud's metadata service for some.
-    if ["AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE"]
-        .iter()
-        .all(|name| std::env::var_os(name).is_none())
-    {
-        return Err(Error::Usage(
-            "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the keys of the bucket".to_owned(),
-        ));
-    }
-    let retries = RetryConfig {
-        backoff: BACKOFF,
-        max_retries: RETRIES,
-        retry_timeout: Duration::from_mins(15),
-    };
-    let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_retry(retries);
-    // Everything that is sent is sealed.
-    let builder = builder
-        .with_allow_http(true)
-        .with_http_connector(http::Connector::new()?)
-        .with_disable_bulk_delete(true);
-    Ok(match endpoint {
-        Some(endpoint) => builder.with_endpoint(endpoint),
-        None => builder,
-    })
+    /// Without the prefix.
+    bucket: Option<Arc<dyn ObjectStore>>,
 }
 
 impl Store {
-    pub(crate) fn open(location: &Location) -> Result<Self> {
-        let failed = |error: object_store::Error| Error::Store {
+    pub(crate) async fn open(location: &Location) -> Result<Self> {
+        let failed = |reason: String| Error::Store {
             url: location.to_string(),
-            reason: error.to_string(),
+            reason,
         };
-        let objects: Arc<dyn ObjectStore> = match location {
+        let (objects, bucket): (Arc<dyn ObjectStore>, _) = match location {
             Location::Directory(path) if !path.is_dir() => return Err(Error::NoRepository(location.to_string())),
             Location::Directory(path) => {
-                Arc::new(LocalFileSystem::new_with_prefix(path).map_err(failed)?.with_fsync(true))
+                let directory = LocalFileSystem::new_with_prefix(path).map_err(|it| failed(it.to_string()))?;
+                (Arc::new(directory.with_fsync(true)), None)
             }
             Location::S3 {
                 endpoint,
-                bucket: name,
+                bucket,
                 prefix,
-            } => Arc::new(PrefixStore::new(
-                bucket(endpoint.as_deref(), name)?.build().map_err(failed)?,
-                prefix.as_str(),
-            )),
+            } => {
+                let prefix = Path::parse(prefix).map_err(|it| Error::Usage(format!("{location}: {it}")))?;
+                let bucket: Arc<dyn ObjectStore> = Arc::new(s3::bucket(endpoint.as_deref(), bucket).await?);
+                (Arc::new(PrefixStore::new(Arc::clone(&bucket), prefix)), Some(bucket))
+            }
         };
         Ok(Self {
             location: location.clone(),
             objects,
+            bucket,
+        })
+    }
+
+    pub(crate) fn of(objects: Arc<dyn ObjectStore>) -> Self {
+        let location = Location::S3 {
+            endpoint: None,
+            bucket: objects.to_string(),
+            prefix: String::new(),
+        };
+        Self {
+            location,
+            objects,
+            bucket: None,
+        }
+    }
+
+    /// Release aee6836f percent-encoded a prefix. `None`: that makes no difference for this one.
+    pub(crate) fn with_encoded_prefix(&self) -> Option<Self> {
+        let (Location::S3 { prefix, .. }, Some(bucket)) = (&self.location, &self.bucket) else {
+            return None;
+        };
+        let encoded = Some(Path::from(prefix.as_str())).filter(|encoded| encoded.as_ref() != prefix)?;
+        Some(Self {
+            location: self.location.clone(),
+            objects: Arc::new(PrefixStore::new(Arc::clone(bucket), encoded)),
+            bucket: None,
         })
     }
 
@@ -178,30 +111,69 @@ impl Store {
             .map_err(|error| self.failed(&error))
     }
 
+    /// An object that is larger than any of its kind is damaged, and is not read.
     pub(crate) async fn get(&self, name: &str) -> Result<Bytes> {
-        let read = async { self.objects.get(&Path::from(name)).await?.bytes().await };
-        read.await.map_err(|error| self.unread(name, &error))
+        let is_large = name.starts_with("packs/") || name.starts_with("backups/");
+        let limit = if is_large { OBJECT_MAX_BYTES } else { SMALL_BYTES };
+        match self.read(name, 0..SMALL_BYTES).await? {
+            (bytes, size) if size <= SMALL_BYTES => Ok(bytes),
+            (_, size) if size > limit => Err(Error::unreadable(&name)),
+            // A prune may replace a pack meanwhile, so no part of the first read is used.
+            (_, size) => self.get_range(name, 0..size).await,
+        }
     }
 
     /// It may return less at the end of the object.
     pub(crate) async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes> {
+        Ok(self.read(name, range).await?.0)
+    }
+
+    /// Also returns the size of the whole object.
+    async fn read(&self, name: &str, range: Range<u64>) -> Result<(Bytes, u64)> {
         let (path, start) = (Path::from(name), range.start);
-        match self.objects.get_range(&path, range).await {
-            Ok(bytes) => Ok(bytes),
+        let options = GetOptions::new().with_range(Some(GetRange::Bounded(range)));
+        let read = async {
+            let found = self.objects.get_opts(&path, options).await?;
+            let size = found.meta.size;
+            Ok((found.bytes().await?, size))
+        };
+        match read.await {
+            Ok(read) => Ok(read),
+            Err(error @ object_store::Error::NotFound { .. }) => Err(self.unread(name, &error)),
             Err(error) => match self.objects.head(&path).await {
-                Ok(found) if found.size <= start => Err(Error::unreadable(&name)),
-                _ => Err(self.unread(name, &error)),
+                Ok(found) if found.size <= start || found.size > OBJECT_MAX_BYTES => Err(Error::unreadable(&name)),
+                _ => Err(self.failed(&error)),
             },
         }
     }
 
-    pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<ObjectMeta>> {
-        let listed = self.objects.list(Some(&Path::from(prefix))).try_collect().await;
-        listed.map_err(|error| self.failed(&error))
+    pub(crate) async fn has(&self, name: &str) -> Result<bool> {
+        match self.objects.head(&Path::from(name)).await {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(self.failed(&error)),
+        }
+    }
+
+    pub(crate) async fn visit(&self, folder: &str, mut each: impl FnMut(ObjectMeta) + Send) -> Result<()> {
+        let mut listed = self.objects.list(Some(&Path::from(folder)));
+        while let Some(object) = listed.try_next().await.map_err(|error| self.failed(&error))? {
+            // A web console makes a folder as an empty object of that name.
+            if object.location.as_ref() != folder {
+                each(object);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn list(&self, folder: &str) -> Result<Vec<ObjectMeta>> {
+        let mut all = Vec::new();
+        self.visit(folder, |object| all.push(object)).await.map(|()| all)
     }
 
     pub(crate) async fn is_empty(&self) -> Result<bool> {
-        let first = self.objects.list(None).try_next().await;
+        let is_content = |object: &ObjectMeta| std::future::ready(!object.location.as_ref().is_empty());
+        let first = self.objects.list(None).try_filter(is_content).try_next().await;
         Ok(first.map_err(|error| self.failed(&error))?.is_none())
     }
 

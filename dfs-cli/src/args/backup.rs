@@ -22,7 +22,7 @@ pub(crate) struct RepositoryArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ChoiceArgs {
-    /// Which backup, by the beginning of its id [default: the newest]
+    /// Which backup, by the beginning of its id [default: the newest that lacks no files]
     #[arg(long, value_name = "ID")]
     pub(crate) backup: Option<String>,
     /// The path in the cluster that was backed up, if the repository has several
@@ -84,6 +84,9 @@ pub(crate) struct BackupRestoreArgs {
     /// With --follow: health warns when the restored backup is older
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = seconds_in(1..=YEAR))]
     pub(crate) max_age: u32,
+    /// With --follow: compare the files with their backup this often
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = seconds_in(1..=YEAR))]
+    pub(crate) check_every: u32,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
 }

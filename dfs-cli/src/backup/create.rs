@@ -77,6 +77,7 @@ pub(super) async fn run(arguments: &BackupCreateArgs) -> Outcome {
     let cluster = place.connect(&arguments.show.cluster, Use::Read).await?;
     check_admin(&cluster.loaded, "a backup")?;
 
+    let path = cluster.names_in_cluster(&place).await?;
     let key = BackupKey {
         url: arguments.to.to_string(),
         path: cluster.path_in_cluster(&place).await?,
@@ -89,8 +90,7 @@ pub(super) async fn run(arguments: &BackupCreateArgs) -> Outcome {
     .await?;
     let backup = Backup {
         repository,
-        cluster_id: place.cluster()?,
-        top: (place.inode()?, key.path.clone()),
+        path,
         base: if arguments.full {
             Base::Nothing
         } else {
@@ -122,8 +122,7 @@ impl Job<'_> {
             let mut next = Instant::now() + every;
             self.backup.tally = Arc::default();
             if let Err(failure) = self.once().await {
-                let top = self.backup.cluster.client.attributes(self.backup.top.0).await;
-                if failure.is_lockout() || top.is_err_and(|it| it.code == dfs_common::ErrorCode::StaleInode) {
+                if failure.is_lockout() {
                     return Err(failure);
                 }
                 output::complain(&failure.line());
@@ -165,7 +164,8 @@ impl Job<'_> {
         let (Cluster { client, loaded, .. }, tally) = (&self.cluster, &self.backup.tally);
         let mut total = None;
         if std::io::stderr().is_terminal() && self.arguments.every.is_none() {
-            let usage = tokio::time::timeout(Duration::from_secs(1), client.usage_below(self.backup.top.0)).await;
+            let usage =
+                tokio::time::timeout(Duration::from_secs(1), client.usage_below(self.backup.top().await?)).await;
             total = usage.ok().and_then(Result::ok).map(|it| Totals {
                 entries: it.files + it.directories,
                 bytes: it.bytes,

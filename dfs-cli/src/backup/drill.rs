@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use dfs_backup::copy::Existing;
 use dfs_backup::format::{Manifest, Totals};
-use dfs_backup::{Existing, Principalship, Repository, Tally};
+use dfs_backup::{BackupRestore, Repository, Tally, Target};
 use dfs_common::time::readable_seconds;
 use serde::Serialize;
 
 use super::report::{Problems, with_progress};
-use super::restore::{Job, choose, connect};
+use super::restore::{add_principals, choose, connect, copy_files};
 use crate::args::{ClusterArgs, DrillArgs};
 use crate::failure::{Failure, Outcome};
 use crate::server::serve::on_signal;
@@ -70,24 +71,22 @@ async fn restore_and_compare(
     let arguments = ClusterArgs {
         cluster: Some(scratch.join("data").join(files::CLUSTER_FILE)),
     };
-    let target = connect(&mount.join("restored"), &arguments).await?;
-    let job = Job {
-        repository,
-        manifest,
-        existing: Existing::Keep,
-        paths: &[],
-        before: None,
-        tally: Arc::clone(tally),
-    };
-    job.write_to(&target, Some(Principalship::AddMissing)).await?;
-    let (seconds, root, compared) = (began.elapsed().as_secs_f64(), manifest.root.clone(), Tally::default());
-    let comparison =
-        async { Ok(dfs_backup::compare(Arc::clone(repository), root, (&target.0, target.1), &compared).await?) };
-    with_progress("comparing", &compared, Some(manifest.root.totals()), comparison).await?;
-    for problem in compared.problems().1 {
-        tally.report(problem.path, problem.problem);
-    }
-    target.0.close().await;
+    let (cluster, top) = connect(&mount.join("restored"), &arguments).await?;
+    let (target, restore) = (
+        Target::Cluster(Arc::clone(&cluster), top),
+        BackupRestore {
+            repository,
+            manifest,
+            tally,
+        },
+    );
+    add_principals(&restore, &cluster).await?;
+    copy_files(&restore, &target, Existing::Keep, &[]).await?;
+    let seconds = began.elapsed().as_secs_f64();
+    tally.restart_progress();
+    let comparison = async { Ok(restore.compare(&target).await?) };
+    with_progress("comparing", tally, Some(manifest.root.totals()), comparison).await?;
+    cluster.close().await;
     Ok(seconds)
 }
 
@@ -105,12 +104,6 @@ pub(super) async fn run(arguments: &DrillArgs) -> Outcome {
     match dev(&scratch, &["down".as_ref(), "--force".as_ref()]) {
         Err(failure) if seconds.is_ok() => output::complain(&failure.line()),
         _ => std::fs::remove_dir_all(&scratch).with_context(|| scratch.display().to_string())?,
-    }
-    if manifest.skipped > 0 {
-        tally.report(
-            manifest.path.clone(),
-            format!("the backup lacks {} files that it could not read", manifest.skipped),
-        );
     }
     let problems = Problems::of(&tally);
     let (totals, verified) = (manifest.root.totals(), problems.problem_count == 0);

@@ -5,6 +5,7 @@ mod drill;
 mod opening;
 pub(crate) mod report;
 mod restore;
+mod rivals;
 mod standby;
 mod upkeep;
 

@@ -5,16 +5,15 @@
 //! copy if its ctime lies within a run of this import. The user's state directory has the times of
 //! the runs. Without them an import still continues, but replaces nothing of earlier runs.
 
-use std::fs::{self, Metadata};
+use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use dfs_backup::copy::{Inode, Provenance};
 use dfs_fuse::mounts::{self, FILE_SYSTEM_TYPE, MountEntry};
 use serde::{Deserialize, Serialize};
 
-use super::attributes::modified;
-use super::directory::{Directory, identity};
 use crate::failure::{Failure, Outcome};
 use crate::{config, files};
 
@@ -26,7 +25,7 @@ const RECORD_MAX_BYTES: u64 = 4 << 20;
 type Time = (i64, i64);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Run {
+pub(super) struct Run {
     source: String,
     began: Time,
     /// `None`: it was interrupted, or is this one.
@@ -36,9 +35,9 @@ struct Run {
 /// The target, which no other import on this machine uses meanwhile.
 #[derive(Debug)]
 pub(super) struct Claim {
-    pub(super) directory: Directory,
+    directory: File,
     /// The device and inode of the target through each mount of its cluster.
-    identities: Vec<(u64, u64)>,
+    pub(super) identities: Vec<(u64, u64)>,
     record: Option<PathBuf>,
     /// The last one is this run. Empty if the user may not change the target's attributes.
     runs: Vec<Run>,
@@ -47,11 +46,11 @@ pub(super) struct Claim {
 impl Claim {
     pub(super) fn take(source: &Path, target: &Path, mount: &MountEntry) -> Outcome<Self> {
         let named = || target.display().to_string();
-        let directory = Directory::open(target).with_context(named)?;
-        if let Err(fs::TryLockError::WouldBlock) = crate::system::lock::take(directory.file()) {
+        let directory = File::open(target).with_context(named)?;
+        if let Err(fs::TryLockError::WouldBlock) = crate::system::lock::take(&directory) {
             return Err(Failure::new(format!("another import into {} is running", named())));
         }
-        let found = directory.file().metadata().with_context(named)?;
+        let found = directory.metadata().with_context(named)?;
         let (cluster, inode) = (cluster_of(mount), found.ino());
         let mut mounts = mounts::mounted()?;
         mounts.retain(|other| cluster.is_some() && cluster_of(other) == cluster);
@@ -81,28 +80,8 @@ impl Claim {
         Ok(claim)
     }
 
-    pub(super) fn is_target(&self, directory: &Metadata) -> bool {
-        self.identities.contains(&identity(directory))
-    }
-
-    /// Whether `found` is a copy that nobody has changed.
-    pub(super) fn has_made(&self, found: &Metadata, original: &Metadata) -> bool {
-        let changed = (found.ctime(), found.ctime_nsec());
-        let Some((this, run)) = self.runs.last().zip(self.runs.iter().rfind(|run| run.began <= changed)) else {
-            return false;
-        };
-        run.source == this.source
-            && match run.ended {
-                Some(ended) => changed <= ended,
-                // Nobody knows when it stopped. Writing to a copy makes it newer than its original.
-                None => modified(found) <= modified(original),
-            }
-    }
-
-    /// Whether an earlier run had the same source.
-    pub(super) fn is_repeated(&self) -> bool {
-        let split = self.runs.split_last();
-        split.is_some_and(|(this, earlier)| earlier.iter().any(|run| run.source == this.source))
+    pub(super) fn own_copies(&self) -> OwnCopies {
+        OwnCopies::Of(self.runs.clone())
     }
 
     /// Records that this run changes nothing more.
@@ -123,9 +102,39 @@ impl Claim {
     }
 }
 
+#[derive(Debug)]
+pub(super) enum OwnCopies {
+    /// The user lets every file be replaced.
+    All,
+    /// The last of them is this one.
+    Of(Vec<Run>),
+}
+
+impl Provenance for OwnCopies {
+    fn is_own(&self, present: &Inode, wanted: &Inode) -> bool {
+        let Self::Of(runs) = self else { return true };
+        let (seconds, nanos) = present.ctime.unwrap_or_default().to_parts();
+        let changed = (seconds, i64::from(nanos));
+        let Some((this, run)) = runs.last().zip(runs.iter().rfind(|run| run.began <= changed)) else {
+            return false;
+        };
+        run.source == this.source
+            && match run.ended {
+                Some(ended) => changed <= ended,
+                // Nobody knows when it stopped. Writing to a copy makes it newer than its original.
+                None => present.mtime <= wanted.mtime,
+            }
+    }
+
+    fn is_repeated(&self) -> bool {
+        let Self::Of(runs) = self else { return true };
+        let split = runs.split_last();
+        split.is_some_and(|(this, earlier)| earlier.iter().any(|run| run.source == this.source))
+    }
+}
+
 /// Reads the cluster's clock, by a change of the directory that changes nothing but its ctime.
-fn now(directory: &Directory) -> Option<Time> {
-    let file = directory.file();
+fn now(file: &File) -> Option<Time> {
     file.set_permissions(file.metadata().ok()?.permissions()).ok()?;
     file.metadata().ok().map(|found| (found.ctime(), found.ctime_nsec()))
 }

@@ -7,41 +7,39 @@
 //! A file gets its name in the target only when it is complete. So the target itself says how far
 //! an interrupted import came, and there is no journal.
 
-mod attributes;
 mod claim;
-mod compare;
-mod content;
-mod copy;
-mod directory;
-mod job;
-mod links;
 mod old_cluster;
-mod tally;
-mod walk;
+mod progress;
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::Context;
+use dfs_backup::copy::{Action, Contents, Copier, Directory, Existing, Options, Original, measure};
+use dfs_backup::format::Totals;
+use dfs_backup::{Excluded, Holes, LocalSource, LocalTarget, Owners, Problem, Tally};
 use dfs_fuse::mounts::MountEntry;
 use serde::Serialize;
 
-use self::attributes::Selection;
-use self::claim::Claim;
-use self::compare::{Comparison, OnDifference};
-use self::content::Holes;
-use self::copy::Copier;
-use self::directory::Directory;
-use self::job::{Import, Scope};
+use self::claim::{Claim, OwnCopies};
 use self::old_cluster::OldCluster;
 pub(crate) use self::old_cluster::run_tied;
-use self::tally::{Amount, Problem, ProblemView, Tally};
-use self::walk::{Entry, Visitor, walk};
+use self::progress::with_progress;
 use crate::args::ImportArgs;
 use crate::failure::{Code, Failure, Outcome};
 use crate::namespace::{place, sync};
 use crate::system::runtime;
 use crate::{files, output};
+
+/// Problems in the JSON report. All of them go to stderr.
+const PROBLEMS_LISTED: usize = 1_000;
+
+#[derive(Debug, Serialize)]
+struct ProblemView {
+    path: String,
+    error: String,
+}
 
 #[derive(Debug, Serialize)]
 struct Report {
@@ -51,7 +49,7 @@ struct Report {
     /// What this run has written. Holes, and what an earlier run has copied, do not count.
     written_bytes: u64,
     verified: bool,
-    problem_count: usize,
+    problem_count: u64,
     /// The first of them.
     problems: Vec<ProblemView>,
 }
@@ -62,40 +60,72 @@ pub(crate) fn run(arguments: &ImportArgs) -> Outcome {
     let old = arguments.old_program.as_deref();
     let old = old.map(|program| OldCluster::start(program, &source)).transpose()?;
     let tree = old.as_ref().map_or(source.as_path(), OldCluster::mount_point);
-    let opened = Directory::open(tree).with_context(|| source.display().to_string())?;
+    let excluded = Excluded(arguments.exclude_xattr.clone());
+    std::fs::File::open(tree).with_context(|| source.display().to_string())?;
     make_target(&target)?;
-    let target = Claim::take(&source, &target, &mount)?;
-    let import = Import {
-        source: opened,
-        target,
-        selection: Selection::new(arguments, tree),
+    let claim = Claim::take(&source, &target, &mount)?;
+    let local_source = LocalSource {
         holes: if old.is_some() { Holes::Zeros } else { Holes::Reported },
-        overwrites: arguments.overwrite,
-        jobs: arguments.jobs.into(),
-        tally: Tally::default(),
+        excluded: excluded.clone(),
+        is_on_mount: place::Place::of(tree).is_ok(),
+        target: claim.identities.clone(),
     };
-    if let Some(old) = &old {
-        for path in old.unresolved_conflicts()? {
-            let advice = "has an unresolved conflict, and only its current version is copied; resolve it with the old \
-                          program, and import again";
-            import.tally.report(&path, Problem::new(advice));
-        }
+    let owners = if arguments.no_owners {
+        Owners::Dropped
+    } else {
+        Owners::Required
+    };
+    let own = if arguments.overwrite {
+        OwnCopies::All
+    } else {
+        claim.own_copies()
+    };
+    let workers = usize::from(arguments.jobs);
+    let import = Import {
+        source: local_source.open(tree).with_context(|| source.display().to_string())?,
+        target: (LocalTarget { owners, excluded }.open(&target)).with_context(|| target.display().to_string())?,
+        options: Options {
+            workers,
+            ..Options::new(Action::Copy, Existing::Update(Arc::new(own)))
+        },
+        tally: Arc::new(Tally::observed_by(|it| {
+            output::complain(&format!("{}: {}", it.path, it.problem));
+        })),
+        // Each job blocks a thread, and so does the walk.
+        runtime: tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(workers + 1)
+            .build()?,
+    };
+    for path in old
+        .iter()
+        .map(OldCluster::unresolved_conflicts)
+        .collect::<Outcome<Vec<_>>>()?
+        .concat()
+    {
+        let advice = "has an unresolved conflict, and only its current version is copied; resolve it with the old \
+                      program, and import again";
+        import.tally.report(path.display().to_string(), advice.to_owned());
     }
-    let total = import.run(&mount)?;
-    if !import.tally.is_stopped() {
-        import.target.end();
+    let total = import.count()?;
+    let is_stopped = import.run(total, &mount)?.is_err();
+    // Jobs that still run end with their next piece.
+    drop(import.runtime);
+    if !is_stopped {
+        claim.end();
     }
-    let (problem_count, problems) = import.tally.problems();
+    let (problem_count, mut problems) = import.tally.problems();
+    problems.sort_by(|one, other| one.path.cmp(&other.path));
+    let view = |Problem { path, problem }| ProblemView { path, error: problem };
     let report = Report {
         entries: total.entries,
         bytes: total.bytes,
-        written_bytes: import.tally.written_bytes(),
+        written_bytes: import.tally.moved_bytes(),
         verified: problem_count == 0,
         problem_count,
-        problems,
+        problems: problems.into_iter().take(PROBLEMS_LISTED).map(view).collect(),
     };
     output::print(arguments.output, &report, || print(&report))?;
-    match (import.tally.is_stopped(), problem_count) {
+    match (is_stopped, problem_count) {
         (true, _) => Err(Failure::new(
             "the import has stopped; remove the cause, and run it again to continue",
         )),
@@ -142,61 +172,80 @@ fn make_target(target: &Path) -> Outcome<()> {
     Ok(files::make_directory(target)?)
 }
 
-impl Import {
-    fn run(&self, mount: &MountEntry) -> Outcome<Amount> {
-        let total = self.pass("counting", None, &Counter(&self.tally), &());
-        let different = self.round(Scope::All, OnDifference::Collect, total, mount)?;
-        if !different.is_empty() {
-            self.round(Scope::Different(&different), OnDifference::Report, total, mount)?;
-        }
-        Ok(total)
-    }
-
-    /// Copies, makes the copy durable, and compares. Returns what was collected as different.
-    fn round(
-        &self,
-        scope: Scope<'_>,
-        on_difference: OnDifference,
-        total: Amount,
-        mount: &MountEntry,
-    ) -> Outcome<BTreeSet<PathBuf>> {
-        let (copying, verifying) = match scope {
-            Scope::All => ("copying", "verifying"),
-            Scope::Different(_) => ("copying what differs", "verifying again"),
-        };
-        let root = copy::TargetDirectory::existing(self.target.directory.reopen()?);
-        self.pass(copying, Some(total), &Copier::new(self, scope), &root);
-        if !self.tally.is_stopped() {
-            sync::make_durable(&mount.mount_point)?;
-        }
-        let comparison = Comparison::new(self, scope, on_difference);
-        self.pass(verifying, Some(total), &comparison, &self.target.directory);
-        Ok(comparison.into_differences())
-    }
-
-    fn pass<V: Visitor>(&self, name: &str, total: Option<Amount>, visitor: &V, root: &V::Twin) -> Amount {
-        let work = || walk(&self.source, root, visitor, self.jobs, &self.tally);
-        self.tally.with_progress(name, total, work)
-    }
+struct Import {
+    source: Arc<dyn Original>,
+    target: Arc<dyn Directory>,
+    options: Options,
+    tally: Arc<Tally>,
+    runtime: tokio::runtime::Runtime,
 }
 
-/// Only adds up the source, for the progress of the other passes.
-struct Counter<'a>(&'a Tally);
+/// Every further entry would fail too. The cause has been reported.
+struct Stopped;
 
-impl Visitor for Counter<'_> {
-    type Twin = ();
-
-    fn enter(&self, _: &Entry, (): &()) -> Result<(), Problem> {
-        Ok(())
+impl Import {
+    /// For the progress of the other passes.
+    fn count(&self) -> Outcome<Totals> {
+        let counting = measure(Arc::clone(&self.source), self.options.workers, Arc::clone(&self.tally));
+        with_progress("counting", (&self.tally, None), || self.runtime.block_on(counting))?;
+        Ok(self.tally.done())
     }
 
-    fn visit(&self, entry: &Entry, (): &()) -> Result<(), Problem> {
-        self.0.advance(entry.length());
-        Ok(())
+    fn run(&self, total: Totals, mount: &MountEntry) -> Outcome<Result<(), Stopped>> {
+        // The comparison reads the files that seem to be right.
+        let quick = Options {
+            contents: Contents::ByTime,
+            ..self.options.clone()
+        };
+        let found = Arc::<Tally>::default();
+        if let Err(stopped) = self.round(["copying", "verifying"], (quick, &found), (total, mount))? {
+            return Ok(Err(stopped));
+        }
+        let (count, listed) = found.problems();
+        let is_whole_list = listed.len() as u64 == count;
+        let paths = listed.into_iter().map(|problem| problem.path);
+        let different: HashSet<String> = paths.filter(|path| !self.tally.has_problem(path)).collect();
+        if different.is_empty() && is_whole_list {
+            return Ok(Ok(()));
+        }
+        let again = Options {
+            only: is_whole_list.then(|| Arc::new(different)),
+            ..self.options.clone()
+        };
+        self.round(
+            ["copying what differs", "verifying again"],
+            (again, &self.tally),
+            (total, mount),
+        )
     }
 
-    fn leave(&self, _: &Entry, (): &()) -> Result<(), Problem> {
-        Ok(())
+    /// Copies, makes the copy durable, and compares. `found` gets the differences.
+    fn round(
+        &self,
+        [copying, verifying]: [&str; 2],
+        (options, found): (Options, &Arc<Tally>),
+        (total, mount): (Totals, &MountEntry),
+    ) -> Outcome<Result<(), Stopped>> {
+        let check = Options {
+            action: Action::Check,
+            only: options.only.clone(),
+            ..self.options.clone()
+        };
+        if let Err(stopped) = self.pass(copying, options, (&self.tally, total)) {
+            return Ok(Err(stopped));
+        }
+        sync::make_durable(&mount.mount_point)?;
+        Ok(self.pass(verifying, check, (found, total)))
+    }
+
+    fn pass(&self, name: &str, options: Options, (tally, total): (&Arc<Tally>, Totals)) -> Result<(), Stopped> {
+        let copier = Copier::new(options, Arc::clone(tally));
+        let pass = || self.runtime.block_on(copier.whole(&self.source, &self.target));
+        with_progress(name, (tally, Some(total)), pass).map_err(|error| {
+            let path = tally.stopped_at().unwrap_or_else(|| ".".to_owned());
+            self.tally.report(path, error.for_path());
+            Stopped
+        })
     }
 }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 use dfs_client::AdminClient;
 use dfs_common::policy::MOUNT_ATTRIBUTE;
 use dfs_common::wire::namespace::Attributes;
-use dfs_common::{ClusterId, InodeId, Permissions};
+use dfs_common::{ClusterId, InodeId, Permissions, ValidName};
 use dfs_fuse::mounts::{self, FILE_SYSTEM_TYPE, MountEntry};
 
 use crate::args::ClusterArgs;
@@ -309,6 +309,17 @@ impl Cluster {
 
     /// The path from the root of the cluster.
     pub(crate) async fn path_in_cluster(&self, place: &Place) -> Outcome<String> {
+        let whole = self.bytes_in_cluster(place).await?;
+        Ok(format!("/{}", String::from_utf8_lossy(&whole).trim_matches('/')))
+    }
+
+    pub(crate) async fn names_in_cluster(&self, place: &Place) -> Outcome<Vec<ValidName>> {
+        let whole = self.bytes_in_cluster(place).await?;
+        let names = whole.split(|&byte| byte == b'/').filter(|name| !name.is_empty());
+        Ok(names.map(ValidName::new).collect::<Result<_, _>>()?)
+    }
+
+    async fn bytes_in_cluster(&self, place: &Place) -> Outcome<Vec<u8>> {
         let top = self.client.paths_of(vec![self.top]).await?.pop().flatten();
         let top = top.or_else(|| (self.top == InodeId::ROOT).then(Vec::new));
         let top = top.ok_or_else(|| {
@@ -317,7 +328,6 @@ impl Cluster {
                 place.mount.mount_point.display()
             ))
         })?;
-        let whole = String::from_utf8_lossy(&[&top, &b"/"[..], place.bytes()].concat()).into_owned();
-        Ok(format!("/{}", whole.trim_matches('/')))
+        Ok([&top, &b"/"[..], place.bytes()].concat())
     }
 }

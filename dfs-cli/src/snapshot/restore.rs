@@ -3,11 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use dfs_backup::format::Node;
-use dfs_backup::{Cluster, Existing, Reach, Restore, Source, Tally, cluster_directory, make_snapshots};
+use dfs_backup::{Cluster, SnapshotRestore, Tally, make_snapshots};
+use dfs_common::Snapshot;
 use dfs_common::snapshot::MadeBy;
 use dfs_common::wire::snapshots::NewSnapshots;
-use dfs_common::{Snapshot, ValidName};
 
 use super::located::{Located, connect_both};
 use crate::args::{NamedArgs, PatienceArgs, ShowArgs};
@@ -42,28 +41,14 @@ impl Origin {
         })
     }
 
-    async fn node(&self, names: &[ValidName]) -> Outcome<Node> {
-        let found = self.cluster.resolve(self.snapshot.inode(self.at.anchor), names).await?;
-        let inode = found.ok_or_else(|| {
-            Failure::new(format!(
-                "snapshot {} does not have that path; nothing is changed",
-                self.snapshot.name
-            ))
-        })?;
-        if self.cluster.attributes(inode).await?.volume != self.snapshot.volume {
-            return Err(Failure::new(
-                "that was the directory of another volume, whose files the snapshot does not have",
-            ));
+    fn restore(&self) -> SnapshotRestore<'_> {
+        SnapshotRestore {
+            cluster: &self.cluster,
+            snapshot: &self.snapshot,
+            anchor: self.at.anchor,
+            path: &self.at.names,
+            tally: &self.tally,
         }
-        Ok(self.cluster.node(inode).await?)
-    }
-
-    fn restore(&self, existing: Existing) -> Arc<Restore> {
-        Restore::new(
-            Source::Snapshot(Arc::clone(&self.cluster), self.snapshot.clone()),
-            existing,
-            Arc::clone(&self.tally),
-        )
     }
 
     async fn end(&self, done: Outcome<()>, show: &ShowArgs) -> Outcome {
@@ -94,41 +79,16 @@ impl Origin {
     }
 
     async fn in_place(&self, saving: Option<PatienceArgs>) -> Outcome<()> {
-        let (at, restore) = (&self.at, self.restore(Existing::Mirror));
-        let new = self.node(&at.names).await?;
-        let old = match at.inode() {
-            Some(inode) => Some((inode, self.cluster.node(inode).await?)),
-            None => None,
-        };
-        if let Some(patience) = saving.filter(|_| old.is_some()) {
+        if let Some(patience) = saving.filter(|_| self.at.inode().is_some()) {
+            self.restore().check_path().await?;
             self.save_present(patience).await?;
         }
-        let directory =
-            async |inode, like| cluster_directory(Arc::clone(&self.cluster), inode, Reach::OneVolume, like).await;
-        if let Some((inode, old)) = old.clone().filter(|(_, old)| old.is_directory() && new.is_directory()) {
-            let target = directory(inode, None).await?;
-            restore.whole(&target, new.clone(), Some(old.clone())).await?;
-            // A file that was renamed may fit into its volume only now that its other name is gone.
-            if self.tally.problems().0 > 0 {
-                self.tally.start_again();
-                self.restore(Existing::Mirror).whole(&target, new, Some(old)).await?;
-            }
-            return Ok(());
-        }
-        let depth = at.inodes.len().min(at.names.len().saturating_sub(1));
-        let (parent, above) = (
-            at.inodes[..depth].last().copied().unwrap_or(at.anchor),
-            self.node(&at.names[..depth]).await?,
-        );
-        let target = directory(parent, Some(&above)).await?;
-        match (old, &at.names[depth..]) {
-            (Some((_, old)), [name]) => Ok(restore.single(&target, name.clone(), new, Some(old)).await?),
-            (_, missing) => Ok(restore.part(&target, &above, missing).await?),
-        }
+        Ok(self.restore().in_place().await?)
     }
 
     async fn copy(&self, to: &Path, show: &ShowArgs) -> Outcome<()> {
-        let (new, place) = (self.node(&self.at.names).await?, Place::planned(to)?);
+        self.restore().check_path().await?;
+        let place = Place::planned(to)?;
         if place.cluster()? != self.at.cluster.loaded.config.cluster_id()? {
             return Err(Failure::usage(format!(
                 "{} is in another cluster; copy it from .snapshots instead",
@@ -144,11 +104,7 @@ impl Origin {
             )));
         };
         let parent = target.inodes.last().copied().unwrap_or(target.anchor);
-        let directory = cluster_directory(Arc::clone(&self.cluster), parent, Reach::OneVolume, None).await?;
-        Ok(self
-            .restore(Existing::Keep)
-            .single(&directory, name.clone(), new, None)
-            .await?)
+        Ok(self.restore().copy_to(parent, name).await?)
     }
 }
 

@@ -64,13 +64,19 @@ cmp $M/v/d/text alice.mnt/v/d/text; fails denied touch alice.mnt/v/d/new; touch 
 
 #[test]
 fn a_standby_follows_with_users_and_limits_and_is_promoted() {
+    with_standby(&format!("{TREES}{REPOSITORY}{STANDBY}"));
+}
+
+/// Runs a script beside a second cluster, whose mount is `$OTHER` and whose data is `$OTHER_DATA`.
+#[track_caller]
+pub(super) fn with_standby(text: &str) {
     let (primary, standby) = (DevCluster::up(), DevCluster::up());
     let other = format!(
         "OTHER={} OTHER_DATA={}",
         standby.mount.display(),
         standby.data.display()
     );
-    script(&primary, &format!("{other}{TREES}{REPOSITORY}{STANDBY}"));
+    script(&primary, &format!("{other}{text}"));
 }
 
 /// Each directory there has a repository that a release has made, and the listing of its tree.

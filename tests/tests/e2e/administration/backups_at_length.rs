@@ -10,7 +10,7 @@ const PROGRAMS: &str = r"
 command -v weed restic || { micromamba create -qy -p $L/programs -c conda-forge seaweedfs restic; PATH+=:$L/programs/bin; }
 ";
 
-const DISASTER: &str = r#"
+const BUCKET: &str = r#"
 export AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret; s3=$(port); master=$(port); filer=$(port); mkdir weed
 echo '{"identities": [{"name": "dfs", "credentials": [{"accessKey": "key", "secretKey": "secret"}], "actions": ["Admin"]}]}' > s3.json
 ports="-master.port=$master -master.port.grpc=$(port) -volume.port=$(port) -volume.port.grpc=$(port)"
@@ -19,7 +19,9 @@ store() { weed server -dir=weed -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.volumeS
 store; R=http://127.0.0.1:$s3/backups/site
 soon curl -fsX PUT --aws-sigv4 aws:amz:us-east-1:s3 --user key:secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' http://127.0.0.1:$s3/backups
 AWS_SECRET_ACCESS_KEY=wrong fails 403 dfs backup init $R; dfs backup init $R
+"#;
 
+const DISASTER: &str = r#"
 mkdir lost; dfs dev up lost --data lost.data > /dev/null; export DFS_CLUSTER=$L/lost.data/cluster.toml
 trap 'dfs dev down --force --data $L/lost.data > /dev/null 2>&1 || true; finish' EXIT
 dfs user add alice --to alice --uid 1500 --role engineer; dfs user add bob --to bob --uid 1501
@@ -43,7 +45,45 @@ dfs backup check $R; dfs backup drill $R
 fn a_lost_cluster_comes_back_from_s3() {
     long_script(
         &DevCluster::up_on_disk(),
-        &format!("{PROGRAMS}{TREES}{REPOSITORY}{DISASTER}"),
+        &format!("{PROGRAMS}{TREES}{REPOSITORY}{BUCKET}{DISASTER}"),
+    );
+}
+
+/// `at SITE` chooses the cluster of the next commands. Every site backs up to the same repository.
+const FAILBACK: &str = r#"
+at() { export DFS_CLUSTER=$L/$1.data/cluster.toml; }
+build() { mkdir $1; dfs dev up $1 --data $1.data > /dev/null; at $1; }
+lose() { dfs dev down --force --data $L/$1.data; }
+trap 'for site in first second third; do lose $site > /dev/null 2>&1 || true; done; finish' EXIT
+equal() { PATIENCE=120 soon same "$@"; echo "$2 equals $1"; }
+settings() { at $1; { dfs acl get $1/v/d/text; dfs quota list $1/v; dfs volume list; } | sed "s|$L/$1||; s|^$1||; s/inode [0-9]*//"; }
+
+build first; dfs user add alice --to alice --uid 1500 --role engineer; dfs volume create first/v --owner alice --bytes 5G
+fill first/v; for n in $(seq 10); do mkdir first/d$n; echo $n | tee first/f$n > first/d$n/f; done
+dfs acl set first/v/d role:engineer=read; dfs quota set first/v --user alice --inodes 500
+dfs backup create first --to $R --every 2s > /dev/null & backups=$!; soon says / dfs backup list $R
+build second; dfs backup restore $R second --follow > /dev/null & follower=$!; equal first second
+alter first/v; mv first/d1 first/v.d1; equal first second; cp -a first expected; settings first > settings
+kill -9 $backups; lose first; at second; dfs backup promote; wait $follower; equal expected second; settings second | diff settings -
+
+rm -r second/d2 second/f3; mv second/d4 second/d2; ln second/f5 second/d5/link; dfs volume create second/w; fill second/w
+dfs backup create second --to $R --every 2s > /dev/null & backups=$!
+build third; dfs backup restore $R third --follow > /dev/null & follower=$!; equal second third
+alter second/w; equal second third; kill $backups; wait $backups
+echo last > second/last; at second; dfs backup create second --to $R; equal second third
+at third; dfs backup promote; wait $follower; equal second third; diff <(settings second) <(settings third)
+
+at third; echo back > third/back; rm -r third/d6; dfs backup create third --to $R; dfs backup prune $R --keep last=2
+dfs backup check $R; dfs backup restore $R restored; equal third restored
+export DFS_CLUSTER=$D/cluster.toml; dfs backup restore $R $M --follow > /dev/null & equal third $M
+"#;
+
+#[test]
+#[ignore = "long: cargo xtask long backups"]
+fn a_standby_is_promoted_and_a_rebuilt_primary_takes_over_again() {
+    long_script(
+        &DevCluster::up_on_disk(),
+        &format!("{PROGRAMS}{TREES}{REPOSITORY}{BUCKET}{FAILBACK}"),
     );
 }
 

@@ -1,5 +1,6 @@
 //! What administrators type does what it says, on what it names. The tests are shell scripts.
 
+mod backup_histories;
 mod backups;
 mod backups_at_length;
 mod byzantine;

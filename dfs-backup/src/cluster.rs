@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 
+use async_trait::async_trait;
 use dfs_client::{AdminClient, Client};
 use dfs_common::wire::namespace::{Attributes, FileKind, ListedName, NAMES_MAX, NamespaceAnswer, NamespaceRead};
-use dfs_common::{ErrorCode, InodeId, SnapshotId, ValidName, VolumeId};
+use dfs_common::{ErrorCode, InodeId, SnapshotId, ValidName, VolumeId, VolumeInfo, VolumeLimits};
 
+use crate::copy::{Content, Run, runs_without_zeros};
 use crate::error::{Error, Result};
-use crate::format::{Body, Entry, Node, PAGE_ENTRIES, PIECE_BYTES, Pieces};
+use crate::format::{Body, Node, PAGE_ENTRIES, PIECE_BYTES, Pieces, VolumeSettings};
 use crate::pack;
 
 /// Both kinds of connection to one cluster.
@@ -20,7 +23,7 @@ pub struct Cluster {
 
 /// The names of a directory, read a part at a time.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct DirectoryReader {
     directory: InodeId,
     /// `None`: all are read.
     cookie: Option<u64>,
@@ -40,7 +43,7 @@ fn unexpected() -> Error {
     ErrorCode::BadMessage.into()
 }
 
-impl Names {
+impl DirectoryReader {
     pub(crate) const fn new(directory: InodeId) -> Self {
         Self {
             directory,
@@ -51,7 +54,18 @@ impl Names {
 
     /// Up to a page of the names before this cookie.
     pub(crate) async fn next(&mut self, cluster: &Cluster, end: u64) -> Result<Vec<ListedName>> {
-        if let Some(cookie) = self.cookie.filter(|_| self.read.len() < PAGE_ENTRIES) {
+        self.fill(cluster, PAGE_ENTRIES).await?;
+        let count = self.read.partition_point(|name| name.cookie < end).min(PAGE_ENTRIES);
+        Ok(self.read.drain(..count).collect())
+    }
+
+    pub(crate) async fn next_name(&mut self, cluster: &Cluster) -> Result<Option<ValidName>> {
+        self.fill(cluster, 1).await?;
+        Ok(self.read.pop_front().map(|listed| listed.name))
+    }
+
+    async fn fill(&mut self, cluster: &Cluster, count: usize) -> Result<()> {
+        while let Some(cookie) = self.cookie.filter(|_| self.read.len() < count) {
             // With the longest names, half of what the group allows fits into an answer.
             let read = NamespaceRead::ReadNames {
                 inode: self.directory,
@@ -64,8 +78,48 @@ impl Names {
             self.cookie = names.last().filter(|_| !end).map(|last| last.cookie);
             self.read.extend(names);
         }
-        let count = self.read.partition_point(|name| name.cookie < end).min(PAGE_ENTRIES);
-        Ok(self.read.drain(..count).collect())
+        Ok(())
+    }
+}
+
+/// Those of the volumes that `is_wanted`, as they are now.
+pub(crate) async fn volume_settings(
+    admin: &AdminClient,
+    is_wanted: impl Fn(VolumeId) -> bool,
+) -> Result<Vec<(VolumeInfo, VolumeSettings)>> {
+    let (mut schedules, mut all) = (admin.protection().await?.schedules, Vec::new());
+    for volume in admin.volumes().await? {
+        if is_wanted(volume.id) {
+            let quotas = admin.quotas(volume.id).await?.into_iter();
+            let quotas = quotas.map(|(account, quota)| (account, quota.limits));
+            let settings = VolumeSettings {
+                limits: volume.limits,
+                quotas: quotas.filter(|(_, it)| *it != VolumeLimits::default()).collect(),
+                records_opens: volume.records_opens,
+                schedule: schedules.remove(&volume.id).map(|schedule| schedule.retention),
+            };
+            all.push((volume, settings));
+        }
+    }
+    Ok(all)
+}
+
+/// Some pieces of a file.
+struct FileContent {
+    cluster: Arc<Cluster>,
+    file: Attributes,
+    indexes: BTreeSet<u64>,
+}
+
+#[async_trait]
+impl Content for FileContent {
+    fn next(&self, index: u64) -> Option<u64> {
+        self.indexes.range(index..).next().copied()
+    }
+
+    async fn read(&self, index: u64) -> Result<Vec<Run>> {
+        let bytes = self.cluster.client.read_mebibyte(&self.file, index).await?;
+        Ok(runs_without_zeros(index * PIECE_BYTES, &bytes.into()))
     }
 }
 
@@ -119,8 +173,44 @@ impl Cluster {
         Ok(Some(inode))
     }
 
-    pub async fn node(&self, inode: InodeId) -> Result<Node> {
-        Ok(self.describe(&[inode]).await?.pop().ok_or_else(unexpected)?.1)
+    pub(crate) async fn node(&self, inode: InodeId) -> Result<Node> {
+        Ok(self.describe_one(inode).await?.1)
+    }
+
+    pub(crate) async fn describe_one(&self, inode: InodeId) -> Result<(Attributes, Node)> {
+        self.describe(&[inode]).await?.pop().ok_or_else(unexpected)
+    }
+
+    /// Those of the names that the directory has.
+    pub(crate) async fn describe_names(
+        &self,
+        parent: InodeId,
+        names: &[ValidName],
+    ) -> Result<Vec<(ValidName, (Attributes, Node))>> {
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        let lookup = |name: &ValidName| NamespaceRead::Lookup {
+            parent,
+            name: name.clone(),
+        };
+        let reads: Vec<NamespaceRead> = names.iter().map(lookup).collect();
+        let (mut found, mut inodes) = (Vec::new(), Vec::new());
+        for (name, answer) in names.iter().zip(self.client.read_uncached(&reads).await?) {
+            match answer {
+                Ok(NamespaceAnswer::Attributes(attributes)) => inodes.push(attributes.inode),
+                Ok(_) => return Err(unexpected()),
+                Err(error) if error.code == ErrorCode::NotFound => continue,
+                Err(error) => return Err(error.into()),
+            }
+            found.push(name.clone());
+        }
+        Ok(found.into_iter().zip(self.describe(&inodes).await?).collect())
+    }
+
+    pub(crate) fn content(self: &Arc<Self>, file: Attributes, indexes: BTreeSet<u64>) -> Box<dyn Content> {
+        let cluster = Arc::clone(self);
+        Box::new(FileContent { cluster, file, indexes })
     }
 
     /// The nodes have neither pieces nor pages.
@@ -227,23 +317,6 @@ impl Cluster {
             .zip(self.client.read_uncached(&reads).await?)
             .map(value)
             .collect()
-    }
-
-    /// The next entries that are in this volume. `None`: there are no more.
-    pub(crate) async fn entries(&self, names: &mut Names, volume: VolumeId) -> Result<Option<Vec<Entry>>> {
-        let names = names.next(self, u64::MAX).await?;
-        let nodes = self
-            .describe(&names.iter().map(|name| name.inode).collect::<Vec<_>>())
-            .await?;
-        let has_any = !names.is_empty();
-        let own = names
-            .into_iter()
-            .zip(nodes)
-            .filter(|(_, (attributes, _))| attributes.volume == volume);
-        Ok(has_any.then(|| {
-            own.map(|(ListedName { cookie, name, .. }, (_, node))| Entry { cookie, name, node })
-                .collect()
-        }))
     }
 
     /// The pieces of a file that may have data, or that may differ from another state of it.

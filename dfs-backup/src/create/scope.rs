@@ -1,0 +1,71 @@
+//! What a backup knows of each volume before it walks.
+
+use std::collections::BTreeMap;
+
+use dfs_common::{InodeId, Snapshot, VolumeId};
+
+use crate::changes::Changes;
+use crate::cluster::{Cluster, volume_settings};
+use crate::error::Result;
+use crate::format::{Manifest, VolumeSettings};
+
+#[derive(Debug)]
+pub(super) struct Scope {
+    pub(super) snapshot: Snapshot,
+    /// Since the last backup. `None`: the cluster no longer has its snapshot, so every file must be
+    /// read.
+    pub(super) changes: Option<Changes>,
+    /// `None` for the default volume.
+    pub(super) settings: Option<VolumeSettings>,
+}
+
+impl Scope {
+    pub(super) fn may_have_changed(&self, inode: InodeId) -> bool {
+        self.changes.as_ref().is_none_or(|it| it.may_have_changed(inode))
+    }
+}
+
+pub(super) async fn find(
+    cluster: &Cluster,
+    snapshots: &[Snapshot],
+    last: Option<&Manifest>,
+) -> Result<BTreeMap<VolumeId, Scope>> {
+    let existing = cluster.admin.snapshots().await?;
+    let exists = |base: &&Snapshot| {
+        existing
+            .iter()
+            .any(|it| (it.id, it.created_at) == (base.id, base.created_at))
+    };
+    let settings = volume_settings(&cluster.admin, |volume| snapshots.iter().any(|it| it.volume == volume)).await?;
+    let mut settings: BTreeMap<_, _> = settings.into_iter().map(|(volume, it)| (volume.id, it)).collect();
+    let mut scopes = BTreeMap::new();
+    for snapshot in snapshots {
+        let mut scope = Scope {
+            snapshot: snapshot.clone(),
+            changes: None,
+            settings: settings.remove(&snapshot.volume),
+        };
+        let base = last.and_then(|last| last.snapshots.iter().find(|it| it.volume == snapshot.volume));
+        if let Some(base) = base.filter(exists) {
+            let changes = scope
+                .changes
+                .insert(Changes::between(cluster, base, Some(snapshot)).await?);
+            // Only a scan finds the files that the last backup had to skip.
+            if last.is_some_and(|last| last.skipped > 0) {
+                changes.include_all();
+            }
+        }
+        scopes.insert(snapshot.volume, scope);
+    }
+    if let Some(Scope {
+        snapshot,
+        changes: Some(changes),
+        ..
+    }) = scopes.get_mut(&VolumeId::DEFAULT)
+    {
+        for inner in snapshots.iter().filter(|it| it.volume != VolumeId::DEFAULT) {
+            changes.include(cluster, snapshot.inode(inner.root)).await?;
+        }
+    }
+    Ok(scopes)
+}
