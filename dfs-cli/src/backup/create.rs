@@ -26,6 +26,8 @@ use crate::{audit, moment, output};
 
 /// A schedule tries a failed backup again after this time.
 const AGAIN_AFTER: Duration = Duration::from_mins(1);
+/// A schedule ends when its directory has been missing for this long. Replacing one takes less.
+const GONE_AFTER: Duration = Duration::from_secs(10);
 /// A prune reads all directories of the repository.
 const PRUNE_EVERY: Duration = Duration::from_hours(1);
 /// Beyond two periods, before a scheduled backup counts as too old.
@@ -122,7 +124,7 @@ impl Job<'_> {
             let mut next = Instant::now() + every;
             self.backup.tally = Arc::default();
             if let Err(failure) = self.once().await {
-                if failure.is_lockout() {
+                if failure.is_lockout() || stop.run_until_cancelled(self.is_gone()).await == Some(true) {
                     return Err(failure);
                 }
                 output::complain(&failure.line());
@@ -131,6 +133,17 @@ impl Job<'_> {
             stop.run_until_cancelled(sleep_until(next)).await;
         }
         Ok(Code::Ok)
+    }
+
+    async fn is_gone(&self) -> bool {
+        let until = Instant::now() + GONE_AFTER;
+        while matches!(self.backup.top().await, Err(dfs_backup::Error::Unrestorable(_))) {
+            if Instant::now() >= until {
+                return true;
+            }
+            tokio::time::sleep(GONE_AFTER / 10).await;
+        }
+        false
     }
 
     /// `completed` is the time of a backup that has just been made.
