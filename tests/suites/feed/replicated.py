@@ -1,6 +1,7 @@
-"""Two feeds and another program publish to a stream that gets three replicas, and then other leaders.
+"""Two feeds and another program publish to a stream with three replicas.
 
-Usage: replicated.py NATS-SERVER, with a cluster's mount in $M.
+Usage: replicated.py NATS-SERVER [leaders] [growth], with a cluster's mount in $M. With `leaders`, the
+stream's leader steps down and is killed. With `growth`, the stream begins with one replica.
 """
 
 import atexit
@@ -12,7 +13,7 @@ import subprocess
 import sys
 import time
 
-MOUNT, FEEDS, EVENTS = os.environ["M"], ["one", "two"], 300
+MOUNT, FEEDS, EVENTS, FAULTS = os.environ["M"], ["one", "two"], 300, sys.argv[2:]
 probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(6)]
 PORTS = [probe.getsockname()[1] for probe in probes]
 for probe in probes:
@@ -83,7 +84,7 @@ def is_settled(answer):
 
 
 brokers = [broker(number) for number in range(3)]
-STREAM = {"name": "events", "subjects": ["dfs.events.>"], "num_replicas": 1}
+STREAM = {"name": "events", "subjects": ["dfs.events.>"], "num_replicas": 1 if "growth" in FAULTS else 3}
 until("stream", lambda: "config" in request("$JS.API.STREAM.CREATE.events", STREAM))
 for feed in FEEDS:
     os.mkdir(f"{MOUNT}/{feed}")
@@ -93,15 +94,15 @@ for number in range(EVENTS):
     for feed in FEEDS:
         os.mkdir(f"{MOUNT}/{feed}/{number}")
     time.sleep(0.01)
-    if number == EVENTS // 4:
+    if number == EVENTS // 4 and "growth" in FAULTS:
         subprocess.run(["dfs", "sync", MOUNT], check=True)
         until("delivery", is_delivered)
         until("replicas", lambda: "config" in request("$JS.API.STREAM.UPDATE.events", STREAM | {"num_replicas": 3}))
     elif number % 10 == 0 and number < EVENTS * 2 // 3:
         request("dfs.events.other", {"number": number})
-    elif number == EVENTS * 2 // 3:
+    elif number == EVENTS * 2 // 3 and "leaders" in FAULTS:
         request("$JS.API.STREAM.LEADER.STEPDOWN.events")
-    elif number == EVENTS * 5 // 6:
+    elif number == EVENTS * 5 // 6 and "leaders" in FAULTS:
         kill_leader()
 subprocess.run(["dfs", "sync", MOUNT], check=True)
 until("delivery", is_delivered)
