@@ -69,11 +69,13 @@ fn open_all<K, T>(keys: &[K], sealed: &BTreeSet<Vec<u8>>, open: impl Fn(&K, &[u8
     pairs.filter_map(|(key, sealed)| open(key, sealed)).collect()
 }
 
-/// Copies the key servers and the secrets of a running cluster.
+/// Copies the key servers and the secrets of a running cluster. `tar` fails if a file changes
+/// meanwhile, and is then repeated.
 pub(super) fn back_up(cluster: &Path, to: &Path) {
     let (from, to) = (cluster.display(), to.display());
     shell(&format!(
         "mkdir -p {to}/nodes && cp -a {from}/root.key {from}/admin {to} && \
-         cd {from} && tar c --exclude '*ballast*' nodes/keys-? | tar x -C {to}"
+         cd {from} && for _ in $(seq 20); do tar cf {to}.tar --exclude '*ballast*' nodes/keys-? && break; done && \
+         tar xf {to}.tar -C {to}"
     ));
 }
