@@ -98,6 +98,14 @@ impl Unsynced {
         writes
     }
 
+    /// An emptied map keeps a node of 700 bytes, and a mount remembers many closed files.
+    fn remove(&mut self, chain: ChainId) {
+        self.chains.remove(&chain);
+        if self.chains.is_empty() {
+            self.chains = BTreeMap::new();
+        }
+    }
+
     /// A write is about to be sent.
     pub fn starts(&mut self, chain: ChainId, number: u64) {
         self.touch(chain, number);
@@ -153,7 +161,7 @@ impl Unsynced {
             return;
         };
         if now.number == writes.number {
-            self.chains.remove(&chain);
+            self.remove(chain);
             return;
         }
         now.gap = now.gap.filter(|&gap| gap > writes.number);
@@ -173,7 +181,7 @@ impl Unsynced {
             }
         }
         for (chain, _) in &done {
-            self.chains.remove(chain);
+            self.remove(*chain);
         }
         done
     }

@@ -150,7 +150,8 @@ pub(crate) struct Held {
     epoch: Option<HoldEpoch>,
     next: InodeId,
     end: InodeId,
-    inodes: BTreeMap<InodeId, Attributes>,
+    /// Boxed, because rising numbers leave each node of the map half empty.
+    inodes: BTreeMap<InodeId, Box<Attributes>>,
     /// Names of held inodes, by directory. Those of a held directory are complete, unless
     /// `existing` says otherwise.
     names: BTreeMap<InodeId, BTreeMap<ValidName, InodeId>>,
@@ -256,7 +257,7 @@ impl Held {
     }
 
     pub(crate) fn attributes(&self, inode: InodeId) -> Option<&Attributes> {
-        self.inodes.get(&inode)
+        self.inodes.get(&inode).map(AsRef::as_ref)
     }
 
     /// Drops an inode that lost a name by a change which was not made here.
@@ -298,7 +299,7 @@ impl Held {
         if attributes.kind == FileKind::Directory {
             self.parents.insert(attributes.inode, parent);
         }
-        self.inodes.insert(attributes.inode, attributes);
+        self.inodes.insert(attributes.inode, Box::new(attributes));
     }
 
     /// Must be called before a change is sent that is not made here: drops the inodes that it
@@ -389,7 +390,7 @@ impl Held {
         }
         let names = self.names.get(&directory).into_iter().flatten();
         names
-            .map(|(name, inode)| Some((name, self.inodes.get(inode)?)))
+            .map(|(name, inode)| Some((name, self.attributes(*inode)?)))
             .collect()
     }
 
@@ -402,7 +403,7 @@ impl Held {
     pub(crate) fn read(&self, read: &NamespaceRead) -> Option<dfs_common::Result<NamespaceAnswer>> {
         match read {
             NamespaceRead::GetAttributes { inode } => {
-                let attributes = self.inodes.get(inode)?;
+                let attributes = self.attributes(*inode)?;
                 Some(Ok(NamespaceAnswer::Attributes(attributes.clone())))
             }
             NamespaceRead::Lookup { parent, name } => {
@@ -515,11 +516,11 @@ impl Held {
     }
 
     fn held(&self, inode: InodeId) -> Result<&Attributes, Outcome> {
-        self.inodes.get(&inode).ok_or(Outcome::NotHere)
+        self.attributes(inode).ok_or(Outcome::NotHere)
     }
 
     fn held_mut(&mut self, inode: InodeId) -> Result<&mut Attributes, Outcome> {
-        self.inodes.get_mut(&inode).ok_or(Outcome::NotHere)
+        self.inodes.get_mut(&inode).map(AsMut::as_mut).ok_or(Outcome::NotHere)
     }
 
     /// The directory, or `ENOTDIR`.

@@ -75,7 +75,7 @@ impl Held {
             if self.away.remove(inode)
                 && let Some(attributes) = found
             {
-                self.inodes.insert(*inode, attributes.clone());
+                self.inodes.insert(*inode, Box::new(attributes.clone()));
                 if let (
                     NamespaceOp::Create { parent, name, .. }
                     | NamespaceOp::Mkdir { parent, name, .. }

@@ -88,7 +88,7 @@ impl Held {
             // It may have been moved since it was held last.
             self.parents.remove(&directory);
             self.set_list(directory, found.list);
-            self.inodes.insert(directory, found.directory);
+            self.inodes.insert(directory, Box::new(found.directory));
         }
         let mut files: BTreeMap<InodeId, Attributes> = found.files.into_iter().map(|file| (file.inode, file)).collect();
         let mut holds_more = is_new;

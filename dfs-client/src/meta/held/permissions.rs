@@ -17,7 +17,7 @@ const STICKY: u32 = 0o1000;
 
 impl HeldInodes for Held {
     fn inode(&self, inode: InodeId) -> Option<(&Attributes, ListGrant)> {
-        Some((self.inodes.get(&inode)?, self.list(inode)))
+        Some((self.attributes(inode)?, self.list(inode)))
     }
 
     fn find(&self, parent: InodeId, name: &ValidName) -> Result<Option<InodeId>, ErrorCode> {
@@ -77,7 +77,7 @@ impl Held {
     }
 
     fn may_set(&self, caller: Caller, inode: InodeId, set: &SetAttributes) -> bool {
-        let Some(before) = self.inodes.get(&inode) else {
+        let Some(before) = self.attributes(inode) else {
             return false;
         };
         let owner = (set.uid.unwrap_or(before.uid), set.gid.unwrap_or(before.gid));
