@@ -39,6 +39,9 @@ pub enum Error {
     Source(io::Error),
     #[error("cannot be read in the target: {0}")]
     ReadBack(io::Error),
+    /// The content of one file in the target cannot be read.
+    #[error(transparent)]
+    UnreadableCopy(Box<Self>),
     #[error("{0}")]
     Unrestorable(String),
     #[error(transparent)]
@@ -76,11 +79,21 @@ impl Error {
         }
     }
 
+    /// For an error from reading a file of the target.
+    pub(crate) fn of_copy(self) -> Self {
+        if self.is_local() {
+            Self::UnreadableCopy(Box::new(self))
+        } else {
+            self
+        }
+    }
+
     /// As it reads after the path that it concerns.
     pub fn for_path(self) -> String {
         match self {
             Self::Cluster(error) if !error.detail.is_empty() => error.detail,
             Self::Io(error) => format!("cannot be written to the target: {error}"),
+            Self::UnreadableCopy(error) => error.for_path(),
             error => error.to_string(),
         }
     }
@@ -98,7 +111,11 @@ impl Error {
             E::CONNABORTED,
         ];
         match self {
-            Self::Damaged { .. } | Self::Refused(_) | Self::OtherVolume | Self::Unrestorable(_) => true,
+            Self::Damaged { .. }
+            | Self::Refused(_)
+            | Self::OtherVolume
+            | Self::Unrestorable(_)
+            | Self::UnreadableCopy(_) => true,
             Self::Source(error) | Self::ReadBack(error) => Errno::from_io_error(error) != Some(E::NOTCONN),
             Self::Cluster(error) => {
                 let is_general = matches!(

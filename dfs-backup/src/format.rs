@@ -28,7 +28,7 @@ impl fmt::Display for PackId {
 }
 
 /// A blob keeps its number when its pack is written again without others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct BlobRef {
     pub(crate) pack: PackId,
     pub(crate) number: u32,

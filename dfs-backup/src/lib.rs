@@ -36,7 +36,7 @@ mod tests;
 pub use check::{CheckReport, Depth, check};
 pub use cluster::Cluster;
 pub use create::{Backup, Base, Made};
-pub use destination::{LocalTarget, Owners};
+pub use destination::{Lists, LocalTarget, Owners, list_of};
 pub use diff::{Difference, diff};
 pub use error::{Error, Result};
 pub use local::Excluded;

@@ -96,7 +96,7 @@ pub(crate) fn describe(metadata: &Metadata, path: &Path) -> io::Result<Inode> {
 pub struct Excluded(pub Vec<String>);
 
 impl Excluded {
-    pub(crate) fn has(&self, name: &[u8]) -> bool {
+    pub fn has(&self, name: &[u8]) -> bool {
         self.0.iter().any(|prefix| name.starts_with(prefix.as_bytes()))
     }
 }

@@ -3,7 +3,7 @@
 //! The last blob of each pack says which pieces of files it has. So a run that was interrupted
 //! finds them again by the tag in the names of its packs.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -25,8 +25,21 @@ const UPLOADS: usize = 2;
 
 pub(crate) type RunTag = [u8; 6];
 
-/// Pieces by their inode and index.
-pub(crate) type Uploaded = HashMap<(InodeId, u64), Piece>;
+/// Pieces in the order of their inodes and indexes. A hash table of a million would take three
+/// times the memory while it grows.
+#[derive(Debug)]
+pub(crate) struct Uploaded(Vec<(InodeId, Piece)>);
+
+impl Uploaded {
+    const fn key((inode, piece): &(InodeId, Piece)) -> (InodeId, u64) {
+        (*inode, piece.index)
+    }
+
+    pub(crate) fn get(&self, inode: InodeId, index: u64) -> Option<&Piece> {
+        let at = self.0.binary_search_by_key(&(inode, index), Self::key).ok()?;
+        Some(&self.0[at].1)
+    }
+}
 
 /// A piece of a file within a blob: its inode, index, offset and length.
 pub(crate) type Part = (InodeId, u64, u32, u32);
@@ -72,7 +85,7 @@ impl Packer {
 
     /// The pieces that earlier attempts of this run have uploaded.
     pub(crate) async fn uploaded(&self, packs: &[PackInfo]) -> Result<Uploaded> {
-        let mut found = HashMap::new();
+        let mut found = Vec::new();
         for pack in packs.iter().map(|it| it.id).filter(|id| id.0.starts_with(&self.run)) {
             let read = async {
                 let number = self.repository.table(pack).await?.count().saturating_sub(1);
@@ -81,12 +94,13 @@ impl Packer {
                     .await
             };
             match read.await {
-                Ok(pieces) => found.extend(pieces.into_iter().map(|(inode, piece)| ((inode, piece.index), piece))),
+                Ok(pieces) => found.extend(pieces),
                 Err(Error::Damaged { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(found)
+        found.sort_unstable_by_key(Uploaded::key);
+        Ok(Uploaded(found))
     }
 
     pub(crate) async fn add_data(&self, plain: &[u8], parts: &[Part]) -> Result<Vec<Piece>> {

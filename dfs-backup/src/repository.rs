@@ -296,13 +296,20 @@ impl Repository {
     }
 
     pub(crate) async fn piece(&self, piece: Piece) -> Result<Bytes> {
+        self.piece_through(&OnceCell::new(), piece).await
+    }
+
+    /// `kept` has the piece's blob, or gets it.
+    pub(crate) async fn piece_through(&self, kept: &OnceCell<Bytes>, piece: Piece) -> Result<Bytes> {
         let read = async || self.blob(piece.blob).await.map(Bytes::from);
-        let blob = if piece.index == 0 {
+        let find = async || {
+            if piece.index > 0 {
+                return read().await;
+            }
             let cell = Arc::clone(self.blobs.lock().get_or_insert(piece.blob, Arc::default));
-            cell.get_or_try_init(read).await?.clone()
-        } else {
-            read().await?
+            cell.get_or_try_init(read).await.cloned()
         };
+        let blob = kept.get_or_try_init(find).await?;
         let range = piece.offset as usize..piece.offset as usize + piece.length as usize;
         (range.end <= blob.len())
             .then(|| blob.slice(range))

@@ -6,7 +6,7 @@ use dfs_common::{ErrorCode, InodeId, Snapshot, ValidName};
 
 use crate::cluster::Cluster;
 use crate::copy::{Action, Copier, Directory, Existing, Inode, Options, Original};
-use crate::destination::{LocalTarget, Owners, Reach, cluster_directory};
+use crate::destination::{Lists, LocalTarget, Owners, Reach, cluster_directory};
 use crate::error::{Error, Result};
 use crate::format::Manifest;
 use crate::local::Excluded;
@@ -78,6 +78,7 @@ impl BackupRestore<'_> {
             Target::Local(path) => {
                 let local = LocalTarget {
                     owners: Owners::IfPermitted,
+                    lists: Lists::Unknown,
                     excluded: Excluded::default(),
                 };
                 Ok((copier, local.open(path)?))

@@ -99,7 +99,7 @@ impl Tally {
         self.problems.lock().clone()
     }
 
-    /// Whether a check has found one, rather than only failed to read something.
+    /// Whether a check has found one, rather than only failed to read the source.
     pub fn has_differences(&self) -> bool {
         self.has_differences.load(Ordering::Relaxed)
     }
@@ -157,8 +157,12 @@ impl Tally {
         }
     }
 
-    pub(crate) fn report_difference(&self, path: &Path, what: &str) {
+    pub(crate) fn note_difference(&self) {
         self.has_differences.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn report_difference(&self, path: &Path, what: &str) {
+        self.note_difference();
         self.report_once(path, format!("differs from its copy ({what})"));
     }
 

@@ -1,12 +1,17 @@
-//! The decoders of a repository, and its addresses. End-to-end tests make and restore backups.
+//! The decoders of a repository, its addresses, and the reading of shared blobs.
+
+use std::sync::Arc;
 
 use dfs_common::{InodeId, Timestamp};
 use dfs_crypto::RecordSealer;
 use dfs_fuzz::{decoder, no_checksums};
 
-use crate::Location;
+use crate::copy::Original;
 use crate::format::{BLOB_MAX_BYTES, BlobRef, Body, Entry, Manifest, Node, PackId, Page, Piece, Pieces, Totals};
 use crate::pack::{self, Table};
+use crate::packer::Packer;
+use crate::source::Stored;
+use crate::{Location, Repository};
 
 const BLOB: BlobRef = BlobRef {
     pack: PackId([7; 16]),
@@ -112,6 +117,52 @@ fn damaged_manifests_and_pages_cause_no_panic() {
         }
         pack::decode::<Manifest>(&"", bytes).map(|manifest| manifest.root.totals())
     });
+}
+
+/// Its four files alternate between two blobs, as after an incremental backup.
+async fn directory_of_two_blobs(packer: &Packer) -> Node {
+    let (parts, mut entries) = ([(InodeId(9), 0, 0, 1), (InodeId(9), 0, 1, 1)], Vec::new());
+    let first = packer.add_data(b"ac", &parts).await.unwrap();
+    let second = packer.add_data(b"bd", &parts).await.unwrap();
+    for (cookie, piece) in (3..).zip([first[0], second[0], first[1], second[1]]) {
+        entries.push(Entry {
+            cookie,
+            name: dfs_common::ValidName::new(cookie.to_string()).unwrap(),
+            node: node(Body::File {
+                length: 1,
+                stamp: [0; 16],
+                pieces: Pieces::Inline(vec![piece]),
+            }),
+        });
+    }
+    let pages = vec![Page {
+        first_cookie: 3,
+        blob: packer.add_value(&entries).await.unwrap(),
+        totals: Totals::default(),
+    }];
+    node(Body::Directory { pages, volume: None })
+}
+
+#[tokio::test]
+async fn a_shared_blob_is_read_once_while_many_directories_are_restored() {
+    let repository = Repository::in_store(Arc::new(object_store::memory::InMemory::new()), b"key").unwrap();
+    let read = async |file: &Arc<dyn Original>| file.content().await.unwrap().read(0).await.unwrap().remove(0).bytes;
+    let (packer, mut pages) = (Packer::new(Arc::clone(&repository), [0; 6]), Vec::new());
+    for _ in 0..40 {
+        let directory = Stored::new(&repository, directory_of_two_blobs(&packer).await, None);
+        let packs = packer.finish().await.unwrap();
+        let page = directory.list().await.unwrap().next().await.unwrap().unwrap();
+        assert_eq!(read(&page[0].1).await, "a");
+        let keys: Vec<u64> = page.iter().map(|(_, file)| file.sample_key()).collect();
+        assert!(keys[0] == keys[1] && keys[1] != keys[2], "a check samples whole blobs");
+        pages.push(page);
+        for (pack, _) in packs {
+            repository.store.remove(&pack.to_string()).await.unwrap();
+        }
+    }
+    for page in pages {
+        assert_eq!(read(&page[1].1).await, "c");
+    }
 }
 
 #[test]

@@ -5,14 +5,14 @@ use dfs_common::units::BLOCK_SIZE_BYTES;
 use futures_util::stream::{self, StreamExt as _};
 
 use super::ends::{Content, File, Run};
-use super::inode::FileId;
 use super::job::Sample;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::format::{PIECE_BYTES, Totals};
 use crate::tally::Tally;
 
 /// Pieces of one file that are read at the same time.
 const READS: usize = 2;
+const PIECE_BLOCKS: usize = PIECE_BYTES as usize / BLOCK_SIZE_BYTES;
 
 pub(crate) fn is_zero(bytes: &[u8]) -> bool {
     bytes
@@ -94,37 +94,67 @@ pub(super) async fn write(
     file.set_length(length).await
 }
 
-fn with_zeros(index: u64, runs: &[Run]) -> Vec<u8> {
-    let mut piece = vec![0; PIECE_BYTES as usize];
+/// A piece up to the end of its last run, and which of its blocks have data.
+fn flatten(index: u64, runs: &[Run]) -> (Vec<u8>, [bool; PIECE_BLOCKS]) {
+    let (mut bytes, mut blocks) = (Vec::new(), [false; PIECE_BLOCKS]);
     for run in runs {
-        let place = piece.iter_mut().skip((run.offset - index * PIECE_BYTES) as usize);
-        place.zip(&run.bytes).for_each(|(to, from)| *to = *from);
+        let start = (run.offset - index * PIECE_BYTES) as usize;
+        bytes.resize(start, 0);
+        bytes.extend_from_slice(&run.bytes);
+        let reached = blocks.iter_mut().take(bytes.len().div_ceil(BLOCK_SIZE_BYTES));
+        reached.skip(start / BLOCK_SIZE_BYTES).for_each(|it| *it = true);
     }
-    piece
+    (bytes, blocks)
 }
 
-/// The first piece before `end` that differs, among those that the sample has of this file.
-pub(super) async fn first_difference(
-    [one, other]: [&dyn Content; 2],
-    (sample, file): (Sample, FileId),
-    end: u64,
-    progress: &mut Progress<'_>,
-) -> Result<Option<u64>> {
-    let mut from = 0;
-    while let Some(index) = one.next(from).into_iter().chain(other.next(from)).min()
-        && index < end
-    {
-        if sample.has(file, index) {
-            let (wanted, found) = tokio::try_join!(one.read(index), other.read(index))?;
-            if wanted != found && with_zeros(index, &wanted) != with_zeros(index, &found) {
-                return Ok(Some(index));
-            }
-            tokio::task::yield_now().await;
+/// How a stored block of zeros counts where the original has a hole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Zeros {
+    /// As the same. Not every file system has holes, so a check cannot demand them.
+    EqualHoles,
+    /// As a difference.
+    FillHoles,
+}
+
+pub(super) struct Comparison<'a> {
+    pub(super) original: &'a dyn Content,
+    pub(super) copy: &'a dyn Content,
+    /// It reads only the pieces that the sample has of a file with this key.
+    pub(super) sample: (Sample, u64),
+    pub(super) zeros: Zeros,
+}
+
+impl Comparison<'_> {
+    async fn differs_in(&self, index: u64) -> Result<bool> {
+        let found = async { self.copy.read(index).await.map_err(Error::of_copy) };
+        let (wanted, found) = tokio::try_join!(self.original.read(index), found)?;
+        if wanted == found {
+            return Ok(false);
         }
-        from = index + 1;
-        progress.reach(from.saturating_mul(PIECE_BYTES));
+        let [(mut wanted, needed), (mut found, stored)] = [wanted, found].map(|runs| flatten(index, &runs));
+        wanted.resize(wanted.len().max(found.len()), 0);
+        found.resize(wanted.len(), 0);
+        let fills_hole = stored.into_iter().zip(needed).any(|(stored, needed)| stored && !needed);
+        Ok(wanted != found || (self.zeros == Zeros::FillHoles && fills_hole))
     }
-    Ok(None)
+
+    /// The first piece before `end` that differs.
+    pub(super) async fn first_difference(&self, end: u64, progress: &mut Progress<'_>) -> Result<Option<u64>> {
+        let (mut from, (sample, key)) = (0, self.sample);
+        while let Some(index) = self.original.next(from).into_iter().chain(self.copy.next(from)).min()
+            && index < end
+        {
+            if sample.has(key, index) {
+                if self.differs_in(index).await? {
+                    return Ok(Some(index));
+                }
+                tokio::task::yield_now().await;
+            }
+            from = index + 1;
+            progress.reach(from.saturating_mul(PIECE_BYTES));
+        }
+        Ok(None)
+    }
 }
 
 #[cfg(test)]
@@ -133,7 +163,6 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-    use crate::error::Error;
     use crate::local::{Holes, LocalContent};
 
     struct Counted(std::fs::File, AtomicUsize);
@@ -180,14 +209,16 @@ mod tests {
         (target.0, target.1.into_inner())
     }
 
-    async fn difference(files: [&std::fs::File; 2]) -> Option<u64> {
+    async fn difference(files: [&std::fs::File; 2], zeros: Zeros) -> Option<u64> {
         let ([one, other], tally) = (files.map(|it| content(it, Holes::Reported)), Tally::default());
-        let id = FileId {
-            device: 0,
-            inode: dfs_common::InodeId::ROOT,
-        };
         let mut progress = Progress::new(&tally, 0);
-        let found = first_difference([&one, &other], (Sample::ALL, id), u64::MAX, &mut progress);
+        let comparison = Comparison {
+            original: &one,
+            copy: &other,
+            sample: (Sample::ALL, 0),
+            zeros,
+        };
+        let found = comparison.first_difference(u64::MAX, &mut progress);
         found.await.unwrap().map(|piece| piece * PIECE_BYTES)
     }
 
@@ -197,10 +228,19 @@ mod tests {
         let source = file(length, &[(4096, &[1; 4096]), (1 << 39, &[2; 8192])]);
         let (target, written) = copied(&source, Holes::Reported).await;
         assert_eq!((target.metadata().unwrap().len(), written), (length, 3 * 4096));
-        assert_eq!(difference([&source, &target]).await, None);
+        assert_eq!(difference([&source, &target], Zeros::EqualHoles).await, None);
         // Data in the target, where the source has a hole.
         target.write_all_at(b"x", 1 << 38).unwrap();
-        assert_eq!(difference([&source, &target]).await, Some(1 << 38));
+        assert_eq!(difference([&source, &target], Zeros::EqualHoles).await, Some(1 << 38));
+    }
+
+    #[tokio::test]
+    async fn a_copy_may_have_more_holes_than_its_original_but_not_fewer() {
+        let sparse = file(3 << 20, &[(5, b"a")]);
+        let filled = file(3 << 20, &[(5, b"a"), (2 << 20, &[0; 4096])]);
+        assert_eq!(difference([&sparse, &filled], Zeros::FillHoles).await, Some(2 << 20));
+        assert_eq!(difference([&filled, &sparse], Zeros::FillHoles).await, None);
+        assert_eq!(difference([&sparse, &filled], Zeros::EqualHoles).await, None);
     }
 
     #[tokio::test]
@@ -210,7 +250,7 @@ mod tests {
         for (holes, expected) in [(Holes::Reported, length), (Holes::Zeros, 8192)] {
             let (target, written) = copied(&source, holes).await;
             assert_eq!((target.metadata().unwrap().len(), written), (length as u64, expected));
-            assert_eq!(difference([&source, &target]).await, None);
+            assert_eq!(difference([&source, &target], Zeros::EqualHoles).await, None);
         }
     }
 }

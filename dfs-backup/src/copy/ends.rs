@@ -45,6 +45,12 @@ pub trait Original: Send + Sync {
         Base::Unknown
     }
 
+    /// Chooses the samples in which its pieces are compared. Files that can only be read together
+    /// have the same key, or a sample would read far more than its share.
+    fn sample_key(&self) -> u64 {
+        0
+    }
+
     async fn history(&self, _present: &Inode) -> Result<History> {
         Ok(History::Unrelated)
     }

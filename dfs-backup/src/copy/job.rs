@@ -35,8 +35,9 @@ pub struct Sample {
 impl Sample {
     pub const ALL: Self = Self { part: 0, parts: 1 };
 
-    pub(super) const fn has(self, file: FileId, index: u64) -> bool {
-        file.inode.0.wrapping_add(index) % self.parts == self.part % self.parts
+    /// `key` is the file's [`Original::sample_key`].
+    pub(super) const fn has(self, key: u64, index: u64) -> bool {
+        key.wrapping_add(index) % self.parts == self.part % self.parts
     }
 }
 

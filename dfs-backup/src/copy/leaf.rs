@@ -6,7 +6,7 @@ use dfs_common::ValidName;
 use dfs_common::wire::namespace::RenameMode;
 use futures_util::future::BoxFuture;
 
-use super::content::{self, Progress};
+use super::content::{self, Comparison, Progress, Zeros};
 use super::ends::{Anchor, Base, Content, Directory, File, History};
 use super::inode::{Access, FileId, Inode};
 use super::job::{Action, Contents, Pass, Sample, Work};
@@ -56,8 +56,8 @@ impl Leaf<'_> {
         let present = self.work.look(wanted).await?;
         let mut facts = self.facts(present.as_ref(), anchor).await?;
         let decide = |facts| plan::leaf(wanted, present.as_ref(), facts, &pass.options.existing);
-        if decide(facts) == Step::Compare {
-            facts.bytes = self.compare().await?;
+        if let (Step::Compare, Some(present)) = (decide(facts), &present) {
+            facts.bytes = self.compare(present).await?;
         }
         let (step, id) = (decide(facts), present.as_ref().map(|present| present.id));
         match (step, &present) {
@@ -101,18 +101,46 @@ impl Leaf<'_> {
         Ok(facts)
     }
 
-    async fn compare(&mut self) -> Result<Bytes> {
-        let (id, pieces) = (self.wanted.id, self.wanted.length().div_ceil(PIECE_BYTES));
+    /// A file that cannot be read is no copy. Replacing a damaged one is what a restore is for.
+    async fn compare(&mut self, present: &Inode) -> Result<Bytes> {
+        let Pass { options, tally, .. } = self.pass;
+        let may_replace = options.action == Action::Copy && options.existing.may_change(present, self.wanted);
+        let zeros = if may_replace {
+            Zeros::FillHoles
+        } else {
+            Zeros::EqualHoles
+        };
+        match self.compare_pieces(zeros).await {
+            Err(Error::UnreadableCopy(_)) if may_replace => Ok(Bytes::Different),
+            Err(error @ Error::UnreadableCopy(_)) => {
+                tally.note_difference();
+                Err(error)
+            }
+            compared => compared,
+        }
+    }
+
+    async fn compare_pieces(&mut self, zeros: Zeros) -> Result<Bytes> {
+        let (key, pieces) = (
+            self.work.original.sample_key(),
+            self.wanted.length().div_ceil(PIECE_BYTES),
+        );
         let sample = match self.pass.options.contents {
             Contents::Compared(sample) => sample,
             Contents::ByTime => Sample::ALL,
         };
-        if !(0..pieces.min(sample.parts)).any(|index| sample.has(id, index)) {
+        if !(0..pieces.min(sample.parts)).any(|index| sample.has(key, index)) {
             return Ok(Bytes::Same);
         }
         let original = self.work.original.content().await?;
-        let copy = self.directory.content(&self.work.name).await?;
-        let first = content::first_difference([&*original, &*copy], (sample, id), pieces, &mut self.progress).await?;
+        let copy = self.directory.content(&self.work.name).await.map_err(Error::of_copy)?;
+        let comparison = Comparison {
+            original: &*original,
+            copy: &*copy,
+            sample: (sample, key),
+            zeros,
+        };
+        let first = comparison.first_difference(pieces, &mut self.progress).await?;
         Ok(first.map_or(Bytes::Same, |_| Bytes::Different))
     }
 
@@ -224,8 +252,16 @@ impl Leaf<'_> {
             self.directory.content(draft).await?,
             found.length().min(self.wanted.length()) / PIECE_BYTES,
         );
-        let first = content::first_difference([content, &*copy], (Sample::ALL, found.id), whole, &mut self.progress);
-        let first = first.await?;
+        let comparison = Comparison {
+            original: content,
+            copy: &*copy,
+            sample: (Sample::ALL, 0),
+            zeros: Zeros::FillHoles,
+        };
+        let first = match comparison.first_difference(whole, &mut self.progress).await {
+            Err(Error::UnreadableCopy(_)) => return Ok(None),
+            first => first?,
+        };
         let (file, first) = (self.directory.open(draft, found.id).await?, first.unwrap_or(whole));
         file.set_length(first * PIECE_BYTES).await?;
         Ok(Some(((file, found.id), first)))

@@ -33,7 +33,7 @@ pub enum Existing {
 }
 
 impl Existing {
-    fn may_change(&self, present: &Inode, wanted: &Inode) -> bool {
+    pub(crate) fn may_change(&self, present: &Inode, wanted: &Inode) -> bool {
         match self {
             Self::Keep => false,
             Self::Update(provenance) => provenance.is_own(present, wanted),

@@ -128,7 +128,7 @@ impl Contents {
     /// Files of one piece at most. The result is `None` for those that cannot be read.
     pub(super) async fn store_small(&self, scope: &Scope, files: Vec<File>) -> Result<Vec<Option<Node>>> {
         let known = |file: &File| {
-            let uploaded = self.uploaded.get(&(file.attributes.inode, 0));
+            let uploaded = self.uploaded.get(file.attributes.inode, 0);
             self.known(scope, file)
                 .or_else(|| uploaded.map(|piece| Pieces::Inline(vec![*piece])))
         };
@@ -239,7 +239,7 @@ impl Contents {
     }
 
     async fn store_piece(&self, file: &Attributes, index: u64, old: Option<Piece>) -> Result<Option<Piece>> {
-        if let Some(piece) = self.uploaded.get(&(file.inode, index)) {
+        if let Some(piece) = self.uploaded.get(file.inode, index) {
             return Ok(Some(*piece));
         }
         let bytes = self.read(file, index).await?;

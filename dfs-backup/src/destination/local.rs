@@ -9,7 +9,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use dfs_common::access::ACCESS_ATTRIBUTE;
 use dfs_common::policy::ATTRIBUTE_PREFIX;
 use dfs_common::wire::namespace::{FileKind, RenameMode};
 use dfs_common::{Owner, Timestamp, ValidName};
@@ -19,6 +18,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid, getgroups};
 
+use super::lists::{self, Lists};
 use crate::copy::plan::{self, AccessChange};
 use crate::copy::{self, Anchor, Content, Directory, FileId, Inode, Kind, Names, Run};
 use crate::error::{Error, Result};
@@ -42,6 +42,7 @@ pub enum Owners {
 #[derive(Debug)]
 pub struct LocalTarget {
     pub owners: Owners,
+    pub lists: Lists,
     pub excluded: Excluded,
 }
 
@@ -77,21 +78,24 @@ fn unreadable(error: impl Into<io::Error>) -> Error {
     Error::ReadBack(error.into())
 }
 
-fn set_xattr(path: &Path, name: &[u8], value: Option<&[u8]>) -> Result<()> {
-    let set = match value {
-        Some(value) => fs::setxattr(path, name, value, XattrFlags::empty()),
-        None => fs::removexattr(path, name),
-    };
-    set.map_err(|errno| match Error::from(errno) {
-        error if error.is_local() || errno == Errno::NOSPC => Error::Unrestorable(format!(
-            "its copy cannot get the attribute {0}: {errno}; an import leaves it out with --exclude-xattr {0}",
-            name.escape_ascii()
-        )),
-        error => error,
-    })
-}
-
 impl Shared {
+    /// `parent` is the directory that has `path`.
+    fn set_xattr(&self, (path, parent): (&Path, &Path), name: &[u8], value: Option<&[u8]>) -> Result<()> {
+        let set = match value {
+            _ if name == lists::ATTRIBUTE => lists::value_for(value, parent, &path_of(&self.top))
+                .and_then(|value| fs::setxattr(path, name, &value, XattrFlags::empty())),
+            Some(value) => fs::setxattr(path, name, value, XattrFlags::empty()),
+            None => fs::removexattr(path, name),
+        };
+        set.map_err(|errno| match Error::from(errno) {
+            error if error.is_local() || errno == Errno::NOSPC => Error::Unrestorable(format!(
+                "its copy cannot get the attribute {0}: {errno}; an import leaves it out with --exclude-xattr {0}",
+                name.escape_ascii()
+            )),
+            error => error,
+        })
+    }
+
     /// The attributes that it lists, and those of `wanted` that a mount has without listing them.
     fn xattrs(&self, path: &Path, wanted: &Inode) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
         let is_assigned =
@@ -104,7 +108,20 @@ impl Shared {
                 .filter(|it| it.starts_with(ATTRIBUTE_PREFIX.as_bytes()))
                 .cloned(),
         );
-        local::xattrs(path, names.into_iter()).map_err(unreadable)
+        let mut all = match local::xattrs(path, names.iter().cloned()) {
+            // Values that the mode hides even from the owner count as different.
+            Err(Errno::ACCESS) => return Ok(names.into_iter().map(|name| (name, b"unreadable".to_vec())).collect()),
+            all => all.map_err(unreadable)?,
+        };
+        if self.copies_lists() && !wanted.xattrs.contains_key(lists::ATTRIBUTE) {
+            let surplus = lists::surplus(path, &path_of(&self.top)).map_err(unreadable)?;
+            all.extend(surplus.map(|list| (lists::ATTRIBUTE.to_vec(), list)));
+        }
+        Ok(all)
+    }
+
+    fn copies_lists(&self) -> bool {
+        self.target.lists == Lists::Copied
     }
 
     /// `path` leads to it without following a symlink.
@@ -118,7 +135,7 @@ impl Shared {
 
     /// Sets as much as it can, and returns the first problem. The order matters: a change of the
     /// owner clears setuid bits and capabilities, and an ACL or a mode may forbid further changes.
-    fn set_attributes(&self, held: &File, wanted: &Inode) -> Result<()> {
+    fn set_attributes(&self, (held, parent): (&File, &Path), wanted: &Inode) -> Result<()> {
         let (path, found) = (path_of(held), fs::fstat(held).map_err(unreadable)?);
         let owned = match wanted.owner {
             Some(Owner { uid, gid }) if (uid, gid) != (found.st_uid, found.st_gid) => {
@@ -131,14 +148,18 @@ impl Shared {
             }
             _ => Ok(()),
         };
+        // Only root can read and change extended attributes whatever the mode.
+        if self.user.is_some() && found.st_mode & 0o600 != 0o600 {
+            let _ = fs::chmod(&path, Mode::from_raw_mode(found.st_mode & !SET_ID | 0o600));
+        }
         let (present, mut xattrs) = (self.xattrs(&path, wanted)?, Ok(()));
         for name in present.keys().filter(|name| !wanted.xattrs.contains_key(*name)) {
-            xattrs = xattrs.and(set_xattr(&path, name, None));
+            xattrs = xattrs.and(self.set_xattr((&path, parent), name, None));
         }
         // In reverse, `user.*` comes before the ACLs.
         for (name, value) in wanted.xattrs.iter().rev() {
             if present.get(name) != Some(value) {
-                xattrs = xattrs.and(set_xattr(&path, name, Some(value)));
+                xattrs = xattrs.and(self.set_xattr((&path, parent), name, Some(value)));
             }
         }
         // A program must never become setuid for another owner than its own.
@@ -237,17 +258,18 @@ impl Directory for Local {
             let _ = fs::chmod(&path, Mode::from_raw_mode(mode | 0o700));
         }
         // Only new entries inherit a list. `finish` reports a failure.
-        if let Some((name, list)) = wanted.xattrs.get_key_value(ACCESS_ATTRIBUTE.as_bytes())
-            && self.shared.xattrs(&path, wanted)?.get(name) != Some(list)
-        {
-            let _ = set_xattr(&path, name, Some(list));
+        let (shared, list) = (&self.shared, wanted.xattrs.get(lists::ATTRIBUTE));
+        if (list.is_some() || shared.copies_lists()) && shared.xattrs(&path, wanted)?.get(lists::ATTRIBUTE) != list {
+            let _ = shared.set_xattr((&path, &path.join("..")), lists::ATTRIBUTE, list.map(Vec::as_slice));
         }
         Ok(())
     }
 
     async fn finish(&self, wanted: &Inode) -> Result<()> {
         match plan::attributes(wanted, &self.describe(wanted).await?) {
-            Some(_) => self.shared.set_attributes(&self.own, wanted),
+            Some(_) => self
+                .shared
+                .set_attributes((&self.own, &path_in(&self.own, b"..")), wanted),
             None => Ok(()),
         }
     }
@@ -315,7 +337,8 @@ impl Directory for Local {
     }
 
     async fn adjust(&self, at: (&ValidName, FileId), wanted: &Inode, _: Option<&AccessChange>) -> Result<()> {
-        self.shared.set_attributes(&self.reopen(at, OFlags::PATH)?, wanted)
+        let held = self.reopen(at, OFlags::PATH)?;
+        self.shared.set_attributes((&held, &path_of(&self.own)), wanted)
     }
 
     async fn sync(&self) -> Result<()> {

@@ -1,15 +1,20 @@
 //! The tree of a backup, compared with an earlier one that the target has.
+//!
+//! Small files share blobs. A page lists the files of one blob together, and they keep it until the
+//! last is copied. So it is read once for the page, however many directories are being copied.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use dfs_common::ValidName;
 use dfs_common::planted::{self, Bug};
+use tokio::sync::OnceCell;
 
 use crate::copy::{Base, Content, History, Inode, Listing, Original, Run, runs_without_zeros};
 use crate::error::{Result, unless_damaged};
-use crate::format::{Body, Entry, Node, PIECE_BYTES, Page, Piece, Pieces};
+use crate::format::{BlobRef, Body, Entry, Node, PIECE_BYTES, Page, Piece, Pieces};
 use crate::repository::Repository;
 
 /// What the target has of an earlier backup of the same cluster.
@@ -27,6 +32,8 @@ pub(crate) struct Stored {
     node: Node,
     /// The same inode under the same path in the earlier backup.
     base: Option<(Box<Node>, Earlier)>,
+    /// The blob of its only piece.
+    blob: Option<Arc<OnceCell<Bytes>>>,
 }
 
 impl Stored {
@@ -36,6 +43,7 @@ impl Stored {
             repository: Arc::clone(repository),
             base: base.map(|(base, earlier)| (Box::new(base), earlier)),
             node,
+            blob: None,
         }
     }
 
@@ -64,6 +72,13 @@ const fn pieces_of(node: &Node) -> Option<&Pieces> {
     }
 }
 
+fn only_blob(node: &Node) -> Option<BlobRef> {
+    match pieces_of(node)? {
+        Pieces::Inline(pieces) if pieces.len() == 1 => Some(pieces[0].blob),
+        _ => None,
+    }
+}
+
 fn find(pieces: &[Piece], index: u64) -> Option<&Piece> {
     pieces.get(pieces.binary_search_by_key(&index, |piece| piece.index).ok()?)
 }
@@ -80,6 +95,12 @@ impl Original for Stored {
             Some(_) => Base::Changed,
             None => Base::Unknown,
         }
+    }
+
+    fn sample_key(&self) -> u64 {
+        // The last bytes of a pack's id are random.
+        let of_blob = |blob: BlobRef| (u128::from_be_bytes(blob.pack.0) as u64).wrapping_add(blob.number.into());
+        only_blob(&self.node).map_or(self.node.inode.0, of_blob)
     }
 
     async fn history(&self, present: &Inode) -> Result<History> {
@@ -107,6 +128,7 @@ impl Original for Stored {
             repository: Arc::clone(&self.repository),
             pieces: self.pieces(&self.node).await?,
             holes: Vec::new(),
+            blob: self.blob.clone(),
         }))
     }
 
@@ -122,6 +144,7 @@ impl Original for Stored {
             repository: Arc::clone(&self.repository),
             pieces,
             holes,
+            blob: self.blob.clone(),
         }))
     }
 
@@ -200,15 +223,16 @@ impl Listing for Pages {
             Some(entries) => entries,
             None => self.repository.page(&page).await?,
         };
-        let mut all = Vec::with_capacity(entries.len());
+        let mut groups = BTreeMap::<_, (Arc<OnceCell<Bytes>>, Vec<_>)>::new();
         for entry in entries {
             let base = self.base_of((&page, &entry)).await?;
-            all.push((
-                entry.name,
-                Arc::new(Stored::new(&self.repository, entry.node, base)) as _,
-            ));
+            let blob = only_blob(&entry.node);
+            let mut stored = Stored::new(&self.repository, entry.node, base);
+            let (kept, group) = groups.entry(blob).or_default();
+            stored.blob = blob.map(|_| Arc::clone(kept));
+            group.push((entry.name, Arc::new(stored) as _));
         }
-        Ok(Some(all))
+        Ok(Some(groups.into_values().flat_map(|(_, group)| group).collect()))
     }
 }
 
@@ -218,6 +242,7 @@ struct StoredContent {
     pieces: Vec<Piece>,
     /// Pieces that had data before.
     holes: Vec<u64>,
+    blob: Option<Arc<OnceCell<Bytes>>>,
 }
 
 #[async_trait]
@@ -229,9 +254,12 @@ impl Content for StoredContent {
     }
 
     async fn read(&self, index: u64) -> Result<Vec<Run>> {
-        Ok(match find(&self.pieces, index) {
-            Some(piece) => runs_without_zeros(index * PIECE_BYTES, &self.repository.piece(*piece).await?),
-            None => Vec::new(),
-        })
+        let Some(&piece) = find(&self.pieces, index) else {
+            return Ok(Vec::new());
+        };
+        let own = OnceCell::new();
+        let kept = self.blob.as_deref().unwrap_or(&own);
+        let bytes = self.repository.piece_through(kept, piece).await?;
+        Ok(runs_without_zeros(index * PIECE_BYTES, &bytes))
     }
 }

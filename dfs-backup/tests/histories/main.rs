@@ -22,6 +22,10 @@ use dfs_common::planted::{Bug, plant};
 use self::steps::Step;
 use self::world::World;
 
+/// Each history starts dozens of clients, whose tables the system's allocator would map anew.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn run(seed: u64, steps: &[Step]) -> Result<(), String> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));

@@ -53,6 +53,8 @@ pub enum Step {
     Promote,
     /// Somebody changes the standby, which must notice that.
     Tamper(Change),
+    /// A file of the standby becomes unreadable on all its replicas.
+    Damage(Pick),
     /// Of the volume of a directory.
     Snapshot(Pick),
     /// Compares `diff` with the trees, and restores the snapshot, with a program that is killed
@@ -107,7 +109,7 @@ impl Dice {
 
     fn event(&mut self) -> Step {
         let (pick, ms) = (self.below(1_000) as Pick, self.below(120));
-        match self.below(24) {
+        match self.below(25) {
             0..=7 => Step::Backup,
             8 | 9 => Step::KilledBackup(ms),
             10..=12 => Step::KilledFollower(ms),
@@ -119,6 +121,7 @@ impl Dice {
             18 => Step::Promote,
             19 => Step::Tamper(self.change()),
             20 | 21 => Step::Snapshot(pick),
+            22 => Step::Damage(pick),
             _ => Step::RollBack(ms),
         }
     }

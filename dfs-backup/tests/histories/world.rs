@@ -72,6 +72,18 @@ impl Site {
         cluster.attributes(made.inode).await.unwrap().inode
     }
 
+    /// Makes the data of a file unreadable. Returns whether a reader notices that.
+    async fn damage(&self, path: &[ValidName], file: Pick) -> bool {
+        let editor = Editor::new(&self.servers, &self.mount.cluster, self.top(path).await, 0).await;
+        let Ok(file) = editor.file(file) else { return false };
+        let mut has_data = false;
+        let note = |bytes: std::ops::Range<u64>| has_data |= !bytes.is_empty();
+        self.mount.cluster.client.find_ranges(file, None, note).await.unwrap();
+        let data = file.file.as_ref().filter(|_| has_data).map(|it| it.data);
+        self.servers.storage.lock().damaged.extend(data);
+        has_data
+    }
+
     async fn tree(&self, path: &[ValidName]) -> Tree {
         tree::read(&self.mount.cluster, self.top(path).await).await
     }
@@ -258,15 +270,9 @@ impl World {
     }
 
     async fn back_up_without(&self, file: Pick) -> Outcome {
-        let Site { servers, mount } = &self.primary;
-        let editor = Editor::new(servers, &mount.cluster, self.primary.top(&self.path).await, 0).await;
-        servers
-            .storage
-            .lock()
-            .damaged
-            .extend(editor.file(file).ok().and_then(|it| Some(it.file.as_ref()?.data)));
+        self.primary.damage(&self.path, file).await;
         let manifest = self.back_up(None).await?.unwrap();
-        servers.storage.lock().damaged.clear();
+        self.primary.servers.storage.lock().damaged.clear();
         let tally = self.follow(None).await?;
         let promotion = SnapshotChange::Promote(Promotion::IfRestored);
         let admin = &self.standby.mount.cluster.admin;
@@ -285,6 +291,16 @@ impl World {
             return Err(format!("the standby does not notice that {what}"));
         }
         without_problems("the repair", &*self.follow(None).await?)?;
+        self.compare("the repaired standby", &wanted, &self.standby).await
+    }
+
+    async fn damage_standby(&self, file: Pick) -> Outcome {
+        let (_, wanted) = self.back_up_and_compare().await?;
+        if self.standby.damage(&self.path, file).await && !self.check_standby().await?.has_differences() {
+            return Err("the standby does not notice an unreadable file".to_owned());
+        }
+        without_problems("the repair", &*self.follow(None).await?)?;
+        without_problems("the check after a repair", &*self.check_standby().await?)?;
         self.compare("the repaired standby", &wanted, &self.standby).await
     }
 
@@ -427,6 +443,7 @@ impl World {
                     .map_err(|it| it.to_string())?;
             }
             Step::Tamper(change) => self.tamper(change).await?,
+            Step::Damage(file) => self.damage_standby(file).await?,
             Step::Snapshot(directory) => self.take_snapshot(directory).await,
             Step::RollBack(ms) => self.roll_back(ms).await?,
         }

@@ -30,6 +30,9 @@ pub(super) struct Run {
     began: Time,
     /// `None`: it was interrupted, or is this one.
     ended: Option<Time>,
+    /// The access list that it gives the target directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    list: Option<String>,
 }
 
 /// The target, which no other import on this machine uses meanwhile.
@@ -44,7 +47,8 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    pub(super) fn take(source: &Path, target: &Path, mount: &MountEntry) -> Outcome<Self> {
+    /// `list` is the access list of the source directory.
+    pub(super) fn take(source: &Path, list: Option<String>, target: &Path, mount: &MountEntry) -> Outcome<Self> {
         let named = || target.display().to_string();
         let directory = File::open(target).with_context(named)?;
         if let Err(fs::TryLockError::WouldBlock) = crate::system::lock::take(&directory) {
@@ -67,6 +71,7 @@ impl Claim {
                 source: source.display().to_string(),
                 began,
                 ended: None,
+                list,
             }),
             None => runs.clear(),
         }
@@ -82,6 +87,21 @@ impl Claim {
 
     pub(super) fn own_copies(&self) -> OwnCopies {
         OwnCopies::Of(self.runs.clone())
+    }
+
+    /// Whether the target directory has this list from the source, and not from an administrator.
+    pub(super) fn has_copied(&self, list: &str) -> bool {
+        let Some((this, earlier)) = self.runs.split_last() else {
+            return false;
+        };
+        for run in earlier.iter().rev().filter(|run| run.source == this.source) {
+            let is_same = run.list.as_deref() == Some(list);
+            // An interrupted run may not have reached the list.
+            if is_same || run.ended.is_some() {
+                return is_same;
+            }
+        }
+        false
     }
 
     /// Records that this run changes nothing more.

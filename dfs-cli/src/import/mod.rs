@@ -18,7 +18,8 @@ use std::sync::Arc;
 use anyhow::Context;
 use dfs_backup::copy::{Action, Contents, Copier, Directory, Existing, Options, Original, measure};
 use dfs_backup::format::Totals;
-use dfs_backup::{Excluded, Holes, LocalSource, LocalTarget, Owners, Problem, Tally};
+use dfs_backup::{Excluded, Holes, Lists, LocalSource, LocalTarget, Owners, Problem, Tally};
+use dfs_common::access::ACCESS_ATTRIBUTE;
 use dfs_fuse::mounts::MountEntry;
 use serde::Serialize;
 
@@ -28,7 +29,7 @@ pub(crate) use self::old_cluster::run_tied;
 use self::progress::with_progress;
 use crate::args::ImportArgs;
 use crate::failure::{Code, Failure, Outcome};
-use crate::namespace::{place, sync};
+use crate::namespace::{access, place, sync};
 use crate::system::runtime;
 use crate::{files, output};
 
@@ -62,18 +63,12 @@ pub(crate) fn run(arguments: &ImportArgs) -> Outcome {
     let tree = old.as_ref().map_or(source.as_path(), OldCluster::mount_point);
     let excluded = Excluded(arguments.exclude_xattr.clone());
     std::fs::File::open(tree).with_context(|| source.display().to_string())?;
-    make_target(&target)?;
-    let claim = Claim::take(&source, &target, &mount)?;
+    let (claim, lists) = claim_target(&source, &excluded, (&target, &mount))?;
     let local_source = LocalSource {
         holes: if old.is_some() { Holes::Zeros } else { Holes::Reported },
-        excluded: excluded.clone(),
+        excluded,
         is_on_mount: place::Place::of(tree).is_ok(),
         target: claim.identities.clone(),
-    };
-    let owners = if arguments.no_owners {
-        Owners::Dropped
-    } else {
-        Owners::Required
     };
     let own = if arguments.overwrite {
         OwnCopies::All
@@ -83,7 +78,7 @@ pub(crate) fn run(arguments: &ImportArgs) -> Outcome {
     let workers = usize::from(arguments.jobs);
     let import = Import {
         source: local_source.open(tree).with_context(|| source.display().to_string())?,
-        target: (LocalTarget { owners, excluded }.open(&target)).with_context(|| target.display().to_string())?,
+        target: open_target(arguments, lists, &target)?,
         options: Options {
             workers,
             ..Options::new(Action::Copy, Existing::Update(Arc::new(own)))
@@ -165,11 +160,40 @@ fn check_paths(arguments: &ImportArgs) -> Outcome<(PathBuf, PathBuf, MountEntry)
     Ok((source, target, mount))
 }
 
-fn make_target(target: &Path) -> Outcome<()> {
+fn list_of(path: &Path) -> Outcome<Option<String>> {
+    let list = dfs_backup::list_of(path).with_context(|| path.display().to_string())?;
+    Ok(list.map(|list| String::from_utf8_lossy(&list).into_owned()))
+}
+
+/// Makes the target directory. If the source has no access list, it keeps one that an administrator
+/// has given it, but loses one that came from the source.
+fn claim_target(source: &Path, excluded: &Excluded, (target, mount): (&Path, &MountEntry)) -> Outcome<(Claim, Lists)> {
     if let Some(parent) = target.parent() {
         files::make_public_directories(parent)?;
     }
-    Ok(files::make_directory(target)?)
+    files::make_directory(target)?;
+    if place::Place::of(source).is_err() || excluded.has(ACCESS_ATTRIBUTE.as_bytes()) {
+        return Ok((Claim::take(source, None, target, mount)?, Lists::Unknown));
+    }
+    let wanted = list_of(source)?;
+    let claim = Claim::take(source, wanted.clone(), target, mount)?;
+    if wanted.is_none() && list_of(target)?.is_some_and(|list| claim.has_copied(&list)) {
+        access::remove_own(&place::Place::of(target)?)?;
+    }
+    Ok((claim, Lists::Copied))
+}
+
+fn open_target(arguments: &ImportArgs, lists: Lists, path: &Path) -> Outcome<Arc<dyn Directory>> {
+    let target = LocalTarget {
+        owners: if arguments.no_owners {
+            Owners::Dropped
+        } else {
+            Owners::Required
+        },
+        lists,
+        excluded: Excluded(arguments.exclude_xattr.clone()),
+    };
+    Ok(target.open(path).with_context(|| path.display().to_string())?)
 }
 
 struct Import {

@@ -260,7 +260,8 @@ fn present_inode(path: &Path) -> Outcome<Option<u64>> {
     }
 }
 
-fn remove(place: &Place) -> Outcome {
+/// The value of the attribute with which a path gives up its own list.
+fn inheritance(place: &Place) -> Outcome<String> {
     let above = match place.path.parent() {
         Some(above) if place.path != place.mount.mount_point => Place::of(above)?.inode()?,
         _ if place.inode()? == InodeId::ROOT => InodeId::ROOT,
@@ -271,7 +272,16 @@ fn remove(place: &Place) -> Outcome {
             )));
         }
     };
-    change(place, &format!("inherit:{above}"))?;
+    Ok(format!("inherit:{above}"))
+}
+
+/// Removes the list of a path, but not from the entries that have inherited it.
+pub(crate) fn remove_own(place: &Place) -> Outcome<()> {
+    set(&place.path, &inheritance(place)?)
+}
+
+fn remove(place: &Place) -> Outcome {
+    change(place, &inheritance(place)?)?;
     if place.inode()? == InodeId::ROOT && governor(&place.path)? != NO_LIST {
         return Err(Failure::new(
             "the list of the cluster's root can be removed only after: dfs upgrade finalize",

@@ -13,6 +13,7 @@ mod gateway_at_length;
 mod key_servers;
 mod liar;
 mod paths;
+mod repeated_copies;
 mod snapshots;
 mod snapshots_at_length;
 mod text;
