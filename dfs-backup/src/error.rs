@@ -61,6 +61,8 @@ pub enum Refusal {
     Directory,
     #[error("is different in the target, and is left as it is there; to replace it: --overwrite")]
     Changed,
+    #[error("has an access list only in the target, and is left as it is there; to remove the list: --overwrite")]
+    List,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

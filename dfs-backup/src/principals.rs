@@ -2,7 +2,7 @@
 //! the old cluster, so each needs new ones.
 
 use dfs_client::AdminClient;
-use dfs_common::{Principal, PrincipalChange, Principals, Standing};
+use dfs_common::{Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Standing};
 
 use crate::error::{Error, Result};
 use crate::format::Manifest;
@@ -41,6 +41,56 @@ fn of_roster(wanted: &Principals, present: &Principals, how: Principalship) -> [
     [first, last]
 }
 
+/// A uid or gid, and who has it.
+struct Holder<'a> {
+    sort: &'static str,
+    number: u32,
+    name: &'a PrincipalName,
+    standing: Standing,
+}
+
+fn holders(principals: &Principals) -> Vec<Holder<'_>> {
+    let holder = |sort, number, name, standing| Holder {
+        sort,
+        number,
+        name,
+        standing,
+    };
+    let users = principals
+        .all
+        .iter()
+        .filter(|it| !matches!(it.kind, PrincipalKind::Host(_)));
+    let users = users.map(|it| holder("uid", it.user.uid, &it.user.name, it.standing));
+    let groups = principals.roster.groups.iter();
+    users
+        .chain(groups.map(|(name, it)| holder("gid", it.gid, name, it.standing)))
+        .collect()
+}
+
+/// A number that the backup and the cluster give to different names, who would get each other's
+/// files. All clusters number their users alike, so that is common.
+fn find_clash(wanted: &Principals, present: &Principals, how: Principalship) -> Option<String> {
+    let (wanted, present) = (holders(wanted), holders(present));
+    let is_live = |it: &&Holder<'_>| it.standing != Standing::Removed;
+    let has_name = |one: &Holder<'_>, other: &Holder<'_>| (one.sort, one.name) == (other.sort, other.name);
+    let has = |all: &[Holder<'_>], one: &Holder<'_>| all.iter().any(|it| has_name(it, one) && it.number == one.number);
+    present.iter().filter(is_live).find_map(|here| {
+        let is_mirrored = how == Principalship::Mirror && wanted.iter().any(|it| has_name(it, here));
+        if is_mirrored || has(&wanted, here) {
+            return None;
+        }
+        // If a cluster that is no standby has both names, its administrator has chosen so.
+        let is_chosen = |it: &Holder<'_>| how == Principalship::AddMissing && has(&present, it);
+        let clashes = |it: &&Holder<'_>| (it.sort, it.number) == (here.sort, here.number) && !is_chosen(it);
+        let there = wanted.iter().filter(is_live).find(clashes)?;
+        let own_group = if here.sort == "uid" { " and an equal gid" } else { "" };
+        Some(format!(
+            "{0} {1} belongs to {2} in the backup, but to {3} in this cluster; change the {0} of {3}{own_group}",
+            here.sort, here.number, there.name, here.name
+        ))
+    })
+}
+
 /// Returns how many principals it has added.
 pub async fn restore_principals(
     (repository, manifest): (&Repository, &Manifest),
@@ -56,6 +106,13 @@ pub async fn restore_principals(
         wanted => wanted?,
     };
     let present = admin.principals().await?;
+    if let Some(clash) = find_clash(wanted, &present, how) {
+        if how == Principalship::AddMissing {
+            let advice = "or add --no-users to restore the files with their numbers all the same";
+            return Err(Error::Unrestorable(format!("{clash}, {advice}; nothing is restored")));
+        }
+        tally.report("(the users)".to_owned(), clash);
+    }
     let [mut changes, last] = of_roster(wanted, &present, how);
     for Principal {
         user, kind, standing, ..

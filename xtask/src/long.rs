@@ -154,10 +154,10 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "histories",
-        takes: "2 h",
+        takes: "1 hour",
         what: "100,000 histories of a primary, its backups and a standby",
         run: |_| {
-            let mut tests = cargo("test --release --workspace --test histories");
+            let mut tests = cargo("test --release --workspace --test histories -- --nocapture");
             run::run(tests.env("HISTORIES", "100000"))
         },
     },

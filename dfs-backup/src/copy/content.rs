@@ -12,7 +12,7 @@ use crate::tally::Tally;
 
 /// Pieces of one file that are read at the same time.
 const READS: usize = 2;
-const PIECE_BLOCKS: usize = PIECE_BYTES as usize / BLOCK_SIZE_BYTES;
+pub(crate) const PIECE_BLOCKS: usize = PIECE_BYTES as usize / BLOCK_SIZE_BYTES;
 
 pub(crate) fn is_zero(bytes: &[u8]) -> bool {
     bytes
@@ -22,7 +22,13 @@ pub(crate) fn is_zero(bytes: &[u8]) -> bool {
 
 /// Blocks of zeros become holes.
 pub(crate) fn runs_without_zeros(offset: u64, bytes: &Bytes) -> Vec<Run> {
-    let holes: Vec<bool> = bytes.chunks(BLOCK_SIZE_BYTES).map(is_zero).collect();
+    runs_with(offset, bytes, |_| false)
+}
+
+/// The same, except for the blocks that `is_stored`, by their number in `bytes`.
+pub(crate) fn runs_with(offset: u64, bytes: &Bytes, is_stored: impl Fn(usize) -> bool) -> Vec<Run> {
+    let blocks = bytes.chunks(BLOCK_SIZE_BYTES).enumerate();
+    let holes: Vec<bool> = blocks.map(|(at, block)| !is_stored(at) && is_zero(block)).collect();
     let (mut runs, mut at) = (Vec::new(), 0);
     for alike in holes.chunk_by(|one, next| one == next) {
         let end = bytes.len().min(at + alike.len() * BLOCK_SIZE_BYTES);

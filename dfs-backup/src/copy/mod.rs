@@ -16,7 +16,7 @@ mod links;
 pub(crate) mod plan;
 mod walk;
 
-pub(crate) use self::content::{is_zero, runs_without_zeros};
+pub(crate) use self::content::{PIECE_BLOCKS, is_zero, runs_with, runs_without_zeros};
 pub(crate) use self::ends::{Anchor, Base, Content, File, History, Listing, Names, Run};
 pub use self::ends::{Directory, Original};
 pub use self::inode::Inode;

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use dfs_common::access::ACCESS_ATTRIBUTE;
 use dfs_common::planted::{self, Bug};
 use dfs_common::{AccessList, InodeId};
 
@@ -88,8 +89,11 @@ pub(crate) fn directory(wanted: &Inode, present: Option<&Inode>, existing: &Exis
     let Some(present) = present else { return Step::Make };
     // A volume never becomes a plain directory, and only an empty directory becomes a volume.
     let is_other_sort = wanted.volume.is_some() != present.volume.is_some() && !planted::is(Bug::VolumeKept);
+    // An import sees access lists as attributes. It must not remove one that somebody else has set.
+    let [wants_list, has_list] = [wanted, present].map(|it| it.xattrs.contains_key(ACCESS_ATTRIBUTE.as_bytes()));
     match existing {
         Existing::Keep => Step::Refuse(Refusal::Exists),
+        _ if has_list && !wants_list && !existing.may_change(present, wanted) => Step::Refuse(Refusal::List),
         Existing::Mirror if is_other_sort => Step::Make,
         _ if present.is_directory() => Step::Keep,
         _ if existing.may_change(present, wanted) => Step::Make,

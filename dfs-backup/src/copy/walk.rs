@@ -19,7 +19,7 @@ use super::leaf;
 use super::links::Links;
 use super::plan::{self, Above, AccessChange, Existing, Guard, Step};
 use crate::crew::{Crew, Job};
-use crate::error::{Error, Result};
+use crate::error::{Error, Refusal, Result};
 use crate::format::{PAGE_ENTRIES, Totals};
 use crate::tally::{Path, Tally};
 
@@ -235,7 +235,12 @@ fn entry(pass: Arc<Pass>, work: Work) -> BoxFuture<'static, Result<()>> {
             let present = work.look(&wanted).await?;
             let step = plan::directory(&wanted, present.as_ref(), &pass.options.existing);
             if pass.options.action == Action::Check && step != Step::Keep {
-                let what = present.map_or("missing", |it| if it.is_directory() { "volume" } else { "type" });
+                let what = match present {
+                    None => "missing",
+                    Some(_) if step == Step::Refuse(Refusal::List) => "access list",
+                    Some(present) if present.is_directory() => "volume",
+                    Some(_) => "type",
+                };
                 pass.tally.report_difference(&work.path, what);
                 return Ok(());
             }

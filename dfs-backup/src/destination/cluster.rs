@@ -13,6 +13,7 @@ use dfs_common::{
 };
 use parking_lot::Mutex;
 
+use super::present::PresentContent;
 use super::volumes::Volumes;
 use crate::cluster::{Cluster, DirectoryReader};
 use crate::copy::plan::{self, AccessChange};
@@ -246,8 +247,7 @@ impl Directory for InCluster {
     async fn content(&self, name: &ValidName) -> Result<Box<dyn Content>> {
         let cluster = &self.shared.cluster;
         let file = cluster.client.lookup(self.inode, name).await?;
-        let indexes = cluster.pieces_to_read(&file, None).await?;
-        Ok(cluster.content(file, indexes))
+        Ok(Box::new(PresentContent::open(cluster, file).await?))
     }
 
     async fn enter(&self, _: &ValidName, present: &Inode) -> Result<Arc<dyn Directory>> {

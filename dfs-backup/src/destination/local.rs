@@ -29,6 +29,7 @@ const DIRECTORY: OFlags = OFlags::PATH.union(OFlags::DIRECTORY);
 /// The machine or the cluster gives these to a copy, so they may lack in the original: labels of
 /// security modules, and the settings of buckets and of Kubernetes' volumes.
 const ASSIGNED: [&[u8]; 4] = [b"security.", b"system.nfs4_acl", b"user.s3.", b"user.csi."];
+const PROTECTING: [&[u8]; 3] = [lists::ATTRIBUTE, b"system.posix_acl_access", b"system.nfs4_acl"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owners {
@@ -88,6 +89,10 @@ impl Shared {
             None => fs::removexattr(path, name),
         };
         set.map_err(|errno| match Error::from(errno) {
+            error if error.is_local() && name == lists::ATTRIBUTE => Error::Unrestorable(format!(
+                "the access list of its copy cannot be set: {errno}; that needs the permission share, and the list's \
+                 roles in this cluster"
+            )),
             error if error.is_local() || errno == Errno::NOSPC => Error::Unrestorable(format!(
                 "its copy cannot get the attribute {0}: {errno}; an import leaves it out with --exclude-xattr {0}",
                 name.escape_ascii()
@@ -148,6 +153,12 @@ impl Shared {
             }
             _ => Ok(()),
         };
+        // A program must never become setuid for another owner than its own.
+        let mut mode = if owned.is_ok() {
+            wanted.mode
+        } else {
+            wanted.mode & !SET_ID
+        };
         // Only root can read and change extended attributes whatever the mode.
         if self.user.is_some() && found.st_mode & 0o600 != 0o600 {
             let _ = fs::chmod(&path, Mode::from_raw_mode(found.st_mode & !SET_ID | 0o600));
@@ -159,15 +170,14 @@ impl Shared {
         // In reverse, `user.*` comes before the ACLs.
         for (name, value) in wanted.xattrs.iter().rev() {
             if present.get(name) != Some(value) {
-                xattrs = xattrs.and(self.set_xattr((&path, parent), name, Some(value)));
+                let set = self.set_xattr((&path, parent), name, Some(value));
+                // Without its list, the mode alone might let in those whom the list keeps out.
+                if set.is_err() && PROTECTING.contains(&name.as_slice()) {
+                    mode &= !0o077;
+                }
+                xattrs = xattrs.and(set);
             }
         }
-        // A program must never become setuid for another owner than its own.
-        let mode = if owned.is_ok() {
-            wanted.mode
-        } else {
-            wanted.mode & !SET_ID
-        };
         let mode = match FileType::from_raw_mode(found.st_mode) {
             FileType::Symlink => Ok(()),
             _ => fs::chmod(&path, Mode::from_raw_mode(mode)),

@@ -3,6 +3,7 @@
 mod cluster;
 mod lists;
 mod local;
+mod present;
 mod volumes;
 
 pub(crate) use self::cluster::{Reach, cluster_directory};

@@ -64,8 +64,14 @@ fn restores_and_standbys_equal_their_backups_after_any_history() {
     let threads = std::thread::available_parallelism().unwrap().get();
     let search = |thread: usize| {
         let seeds = (first..first + count).skip(thread).step_by(threads);
+        let seeds = seeds.inspect(|seed| {
+            if seed % 2_000 < threads as u64 {
+                eprintln!("thread {thread} is at seed {seed}");
+            }
+        });
         let failed = seeds.filter_map(|seed| Some((seed, run(seed, &steps::random(seed)).err()?)));
-        failed.take(3).map(|(seed, why)| explain(seed, why)).collect::<Vec<_>>()
+        let explained = failed.take(3).map(|(seed, why)| explain(seed, why));
+        explained.inspect(|it| eprintln!("{it}")).collect::<Vec<_>>()
     };
     let failed: Vec<_> = std::thread::scope(|scope| {
         let searches: Vec<_> = (0..threads).map(|thread| scope.spawn(move || search(thread))).collect();
