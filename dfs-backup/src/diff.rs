@@ -23,7 +23,9 @@ pub enum Difference {
 }
 
 fn is_modified(before: &Attributes, after: &Attributes) -> bool {
-    let of_directory = |it: &Attributes| (it.mode, it.uid, it.gid, it.policy, it.has_xattrs);
+    // Other kinds make no use of their policy, and no restore sets it.
+    let policy = |it: &Attributes| matches!(it.kind, FileKind::Regular | FileKind::Directory).then_some(it.policy);
+    let of_directory = |it: &Attributes| (it.mode, it.uid, it.gid, policy(it), it.has_xattrs);
     let content = |it: &Attributes| {
         (
             it.length_bytes,

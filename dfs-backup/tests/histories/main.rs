@@ -19,7 +19,7 @@ mod world;
 
 use dfs_common::planted::{Bug, plant};
 
-use self::steps::Step;
+use self::steps::{Change, Step};
 use self::world::World;
 
 /// Each history starts dozens of clients, whose tables the system's allocator would map anew.
@@ -78,6 +78,17 @@ fn restores_and_standbys_equal_their_backups_after_any_history() {
         searches.into_iter().flat_map(|search| search.join().unwrap()).collect()
     });
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
+}
+
+#[test]
+fn the_policy_of_a_symlink_is_no_difference() {
+    let steps = [
+        Step::Change(Change::Symlink(0, 'b')),
+        Step::Snapshot(0),
+        Step::Change(Change::Policy(0, "write_level", "ALL")),
+        Step::RollBack(60),
+    ];
+    run(1, &steps).unwrap();
 }
 
 #[test]
