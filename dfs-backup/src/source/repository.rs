@@ -39,9 +39,16 @@ pub(crate) struct Stored {
 impl Stored {
     pub(crate) fn new(repository: &Arc<Repository>, node: Node, base: Option<(Node, Earlier)>) -> Self {
         let base = base.filter(|(base, _)| base.is_same_inode(&node));
+        // An entry inherits from its directory if both have one guard. So it can begin or cease to
+        // do that although only the directory has changed.
+        let guard = |it: &Node| it.access.as_ref().map(|(guard, _)| guard.original());
+        let base = base.map(|(base, earlier)| {
+            let has_same_guard = guard(&base) == guard(&node);
+            (Box::new(base), if has_same_guard { earlier } else { Earlier::Roughly })
+        });
         Self {
             repository: Arc::clone(repository),
-            base: base.map(|(base, earlier)| (Box::new(base), earlier)),
+            base,
             node,
             blob: None,
         }

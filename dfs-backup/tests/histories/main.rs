@@ -92,6 +92,22 @@ fn the_policy_of_a_symlink_is_no_difference() {
 }
 
 #[test]
+fn an_unchanged_entry_inherits_again_when_its_directory_loses_its_list() {
+    // Picks 1 and 3 are the root and `/a`, which is backed up. On the standby, 3 is `/a/b`.
+    let list = Some("everyone=all");
+    let steps = [
+        Step::Change(Change::Access(1, list)),
+        Step::Change(Change::Mkdir(0, 'a')),
+        Step::Change(Change::Mkdir(1, 'b')),
+        Step::Change(Change::Access(3, list)),
+        Step::Tamper(Change::Access(3, list)),
+        Step::Change(Change::Access(3, None)),
+        Step::Backup,
+    ];
+    run(0, &steps).unwrap();
+}
+
+#[test]
 fn histories_find_the_planted_shortcuts() {
     // A planted bug would affect every other test in this process.
     if std::env::var_os("HISTORIES_ALONE").is_none() {
