@@ -72,14 +72,14 @@ impl Site {
         cluster.attributes(made.inode).await.unwrap().inode
     }
 
-    /// Makes the data of a file unreadable. Returns whether a reader notices that.
+    /// Makes the data of a file unreadable. Returns whether it has more than holes.
     async fn damage(&self, path: &[ValidName], file: Pick) -> bool {
         let editor = Editor::new(&self.servers, &self.mount.cluster, self.top(path).await, 0).await;
         let Ok(file) = editor.file(file) else { return false };
         let mut has_data = false;
         let note = |bytes: std::ops::Range<u64>| has_data |= !bytes.is_empty();
         self.mount.cluster.client.find_ranges(file, None, note).await.unwrap();
-        let data = file.file.as_ref().filter(|_| has_data).map(|it| it.data);
+        let data = file.file.as_ref().map(|it| it.data);
         self.servers.storage.lock().damaged.extend(data);
         has_data
     }
@@ -296,7 +296,10 @@ impl World {
 
     async fn damage_standby(&self, file: Pick) -> Outcome {
         let (_, wanted) = self.back_up_and_compare().await?;
-        if self.standby.damage(&self.path, file).await && !self.check_standby().await?.has_differences() {
+        if !self.standby.damage(&self.path, file).await {
+            // A check reads no holes, so it has nothing to notice.
+            self.standby.servers.storage.lock().damaged.clear();
+        } else if !self.check_standby().await?.has_differences() {
             return Err("the standby does not notice an unreadable file".to_owned());
         }
         without_problems("the repair", &*self.follow(None).await?)?;
