@@ -1,6 +1,8 @@
 //! What the last run for a path has left for the next one. Losing it costs only time.
 
-use dfs_common::ClusterId;
+use std::collections::BTreeSet;
+
+use dfs_common::{ClusterId, VolumeId};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, unless_damaged};
@@ -14,6 +16,8 @@ pub(super) struct Journal {
     pub(super) unfinished: Option<RunTag>,
     /// The last backup, and the packs of the repository when that was known to be whole.
     pub(super) whole: Option<(String, Inventory)>,
+    /// The volumes in which that backup found strays. See `Scope::has_strays`.
+    pub(super) with_strays: BTreeSet<VolumeId>,
 }
 
 /// A digest of the names and sizes of all packs up to a time of the store's clock.
@@ -46,6 +50,10 @@ impl Journal {
 
     pub(super) async fn read(repository: &Repository, name: &str) -> Result<Self> {
         Ok(unless_damaged(repository.get_sealed(name).await)?.unwrap_or_default())
+    }
+
+    pub(super) fn rules_out_strays(&self, id: &str, volume: VolumeId) -> bool {
+        self.whole.as_ref().is_some_and(|(known, _)| known == id) && !self.with_strays.contains(&volume)
     }
 
     /// Whether no pack was removed or replaced since this backup was whole.

@@ -10,6 +10,7 @@ mod journal;
 mod scope;
 mod walk;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use dfs_common::planted::{self, Bug};
@@ -242,7 +243,7 @@ impl Backup {
         run.journal.unfinished = Some(tag);
         self.repository.put_sealed(&self.journal_name(), &run.journal).await?;
         let trusted = run.last.as_ref().filter(|_| run.is_last_intact);
-        let scopes = scope::find(&self.cluster, &snapshots, trusted).await?;
+        let scopes = scope::find(&self.cluster, &snapshots, trusted, &run.journal).await?;
         let packer = Packer::new(Arc::clone(&self.repository), tag);
         let uploaded = packer.uploaded(&run.packs).await?;
         let walk = Walk::new(self, (packer, uploaded), scopes);
@@ -270,7 +271,7 @@ impl Backup {
             skipped: self.tally.problems().0,
             added_bytes: added.iter().map(|(_, size)| size).sum(),
         };
-        self.publish(run, &manifest, &added).await?;
+        self.publish(run, &manifest, &added, walk.volumes_with_strays()).await?;
         (run.last, run.is_last_intact) = (Some(manifest.clone()), true);
         Ok(manifest)
     }
@@ -282,6 +283,7 @@ impl Backup {
         run: &mut Run<'_>,
         manifest: &Manifest,
         added: &[(crate::format::PackId, u64)],
+        with_strays: BTreeSet<VolumeId>,
     ) -> Result<()> {
         let (repository, name) = (&self.repository, format!("backups/{}", manifest.id));
         run.lock.check()?;
@@ -304,6 +306,7 @@ impl Backup {
             }
             Err(error) => return Err(error),
         }
+        run.journal.with_strays = with_strays;
         run.journal.whole = Some((manifest.id.clone(), Inventory::of(&run.packs)));
         repository.put_sealed(&self.journal_name(), &run.journal).await
     }

@@ -1,9 +1,11 @@
 //! What a backup knows of each volume before it walks.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 
 use dfs_common::{InodeId, Snapshot, VolumeId};
 
+use super::journal::Journal;
 use crate::changes::Changes;
 use crate::cluster::{Cluster, volume_settings};
 use crate::error::Result;
@@ -17,6 +19,9 @@ pub(super) struct Scope {
     pub(super) changes: Option<Changes>,
     /// `None` for the default volume.
     pub(super) settings: Option<VolumeSettings>,
+    /// The walk has met a stray: an entry with an access list from another volume, and not the one
+    /// that governs the highest directory. Only a scan shows that such a list has changed.
+    pub(super) has_strays: AtomicBool,
 }
 
 impl Scope {
@@ -29,6 +34,7 @@ pub(super) async fn find(
     cluster: &Cluster,
     snapshots: &[Snapshot],
     last: Option<&Manifest>,
+    journal: &Journal,
 ) -> Result<BTreeMap<VolumeId, Scope>> {
     let existing = cluster.admin.snapshots().await?;
     let exists = |base: &&Snapshot| {
@@ -44,6 +50,7 @@ pub(super) async fn find(
             snapshot: snapshot.clone(),
             changes: None,
             settings: settings.remove(&snapshot.volume),
+            has_strays: AtomicBool::new(false),
         };
         let base = last.and_then(|last| last.snapshots.iter().find(|it| it.volume == snapshot.volume));
         if let Some(base) = base.filter(exists) {
@@ -51,7 +58,7 @@ pub(super) async fn find(
                 .changes
                 .insert(Changes::between(cluster, base, Some(snapshot)).await?);
             // Only a scan finds the files that the last backup had to skip.
-            if last.is_some_and(|last| last.skipped > 0) {
+            if last.is_some_and(|last| last.skipped > 0 || !journal.rules_out_strays(&last.id, snapshot.volume)) {
                 changes.include_all();
             }
         }

@@ -1,11 +1,12 @@
 //! Stores a tree. It lists only directories that may have changed, and keeps every page and every
 //! entry of the last backup that is still right.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use dfs_common::wire::namespace::{Attributes, ListedName};
-use dfs_common::{InodeId, VolumeId};
+use dfs_common::{AccessList, ErrorCode, InodeId, VolumeId};
 use futures_util::future::BoxFuture;
 
 use super::Backup;
@@ -41,8 +42,9 @@ struct Place {
     scope: Arc<Scope>,
     /// The highest directory of this volume in the last backup, below which moved inodes are found.
     old_top: Option<Arc<Node>>,
-    /// The list that governs that directory has changed. It may belong to another volume, whose
-    /// changes this one does not know.
+    /// The list that governs that directory now.
+    top_access: Arc<Option<(InodeId, AccessList)>>,
+    /// That list has changed. It may belong to another volume, whose changes are unknown here.
     has_other_access: bool,
 }
 
@@ -105,6 +107,7 @@ impl Walk {
         let place = Place {
             path,
             scope,
+            top_access: Arc::new(node.access.clone()),
             has_other_access: old.as_ref().is_some_and(|old| old.access != node.access),
             old_top: old.clone().map(Arc::new),
         };
@@ -127,7 +130,7 @@ impl Walk {
                     if listed.is_empty() {
                         break;
                     }
-                    let entries = self.entries(&place, listed, &before).await?;
+                    let entries = self.entries((&place, &node), listed, &before).await?;
                     match (old_pages.get(at), entries.first()) {
                         (_, None) => {}
                         (Some(page), _) if entries == before => stored.push(*page),
@@ -151,7 +154,12 @@ impl Walk {
         })
     }
 
-    async fn entries(self: &Arc<Self>, place: &Place, names: Vec<ListedName>, before: &[Entry]) -> Result<Vec<Entry>> {
+    async fn entries(
+        self: &Arc<Self>,
+        (place, directory): (&Place, &Node),
+        names: Vec<ListedName>,
+        before: &[Entry],
+    ) -> Result<Vec<Entry>> {
         let old = |name: &ListedName| {
             let found = &before[before.binary_search_by_key(&name.cookie, |entry| entry.cookie).ok()?];
             (found.node.inode == name.inode.original()).then_some(&found.node)
@@ -166,6 +174,9 @@ impl Walk {
             .await?;
         let (mut jobs, mut small, mut small_at) = (Vec::new(), Vec::new(), Vec::new());
         for (at, (attributes, node)) in changed.into_iter().zip(described) {
+            if node.access != directory.access && attributes.volume == place.scope.snapshot.volume {
+                self.note_if_stray(place, &node).await?;
+            }
             let old = match old(&names[at]) {
                 Some(old) => Some(old.clone()),
                 None => unless_damaged(self.find_moved(place, &attributes).await)?.flatten(),
@@ -203,6 +214,26 @@ impl Walk {
             })
         };
         Ok(names.into_iter().zip(nodes).filter_map(entry).collect())
+    }
+
+    async fn note_if_stray(&self, place: &Place, node: &Node) -> Result<()> {
+        let guard = node.access.as_ref().map(|(guard, _)| guard.original());
+        let Some(guard) = guard.filter(|&guard| guard != node.inode.original() && node.access != *place.top_access)
+        else {
+            return Ok(());
+        };
+        let is_stray = match self.cluster.attributes(guard).await {
+            // Nobody can change the list of a removed directory.
+            Err(Error::Cluster(error)) if matches!(error.code, ErrorCode::NotFound | ErrorCode::StaleInode) => false,
+            found => found?.volume != place.scope.snapshot.volume,
+        };
+        place.scope.has_strays.fetch_or(is_stray, Ordering::Relaxed);
+        Ok(())
+    }
+
+    pub(super) fn volumes_with_strays(&self) -> BTreeSet<VolumeId> {
+        let found = self.scopes.values().filter(|it| it.has_strays.load(Ordering::Relaxed));
+        found.map(|it| it.snapshot.volume).collect()
     }
 
     /// The job's result is `None` for a file that cannot be read.

@@ -108,6 +108,23 @@ fn an_unchanged_entry_inherits_again_when_its_directory_loses_its_list() {
 }
 
 #[test]
+fn a_backup_follows_a_list_that_an_entry_inherits_from_outside_its_volume() {
+    // Picks 241 and 881 are the root, and 290 is the volume.
+    let steps = [
+        Step::Change(Change::Access(241, Some("everyone=read"))),
+        Step::Change(Change::Volume(319, 'b')),
+        Step::Change(Change::Symlink(605, 'b')),
+        Step::Change(Change::Mkdir(596, 'a')),
+        Step::Change(Change::Access(290, Some("everyone=read"))),
+        Step::Backup,
+        Step::Backup,
+        Step::Change(Change::Access(881, Some("everyone=all"))),
+        Step::Backup,
+    ];
+    run(32_747, &steps).unwrap();
+}
+
+#[test]
 fn histories_find_the_planted_shortcuts() {
     // A planted bug would affect every other test in this process.
     if std::env::var_os("HISTORIES_ALONE").is_none() {
