@@ -23,6 +23,12 @@ receivers:
         severity: critical
 
 inhibit_rules:
+  - source_matchers: [alertname="DfsMachineDown"]
+    target_matchers: [alertname=~"DfsNodeDown|DfsChainsDegraded|DfsKeyServerOutside"]
+    equal: [cluster]
+  - source_matchers: [alertname=~"DfsChainsFailed|DfsDataLost|DfsDiskFull|DfsKeysUnavailable|DfsKeysLost"]
+    target_matchers: [alertname="DfsFailed"]
+    equal: [cluster]
   - source_matchers: [alertname="DfsChainsFailed"]
     target_matchers: [alertname="DfsChainsDegraded"]
     equal: [cluster]

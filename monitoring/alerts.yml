@@ -223,6 +223,30 @@ groups:
 
   - name: dfs-machines
     rules:
+      - alert: DfsFailed
+        expr: dfs_health == 2
+        # Longer than the alerts that name a cause, so that they can inhibit it.
+        for: 90s
+        labels:
+          severity: page
+        annotations:
+          summary: "Something cannot be read or written"
+          description: "Next: dfs health detail."
+      - alert: DfsMachineDown
+        expr: dfs_machines_down > 0
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $value }} machines are down"
+          description: "Their servers are down, and their chains lack a replica. Next: dfs health detail names them."
+      - alert: DfsMachineEssential
+        expr: dfs_machines_essential > 0
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The loss of one machine would stop the cluster"
+          description: "Next: dfs health detail names it; dfs machine add."
       - alert: DfsChainsNotSpread
         expr: dfs_chains_not_spread > 0
         for: 1h

@@ -377,6 +377,30 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 75m
 
+  - name: health
+    interval: 1m
+    input_series:
+      - series: dfs_health{cluster="c", node="meta-1"}
+        values: 1x10 2x10 0x5
+      - series: dfs_machines_down{cluster="c", node="meta-1"}
+        values: 0x10 1x10 0x5
+      - series: dfs_machines_essential{cluster="c", node="meta-1"}
+        values: 1x21 0x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="DfsFailed"}'
+            value: 1
+          - labels: '{alertname="DfsMachineDown"}'
+            value: 1
+          - labels: '{alertname="DfsMachineEssential"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+
   # A week of evaluations would take minutes, so this checks when the alert begins to wait.
   - name: upgrade
     interval: 1m

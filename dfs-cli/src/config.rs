@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use anyhow::Context;
 use dfs_client::{AdminClient, config_file};
-use dfs_common::NodeName;
 use dfs_common::config::{ClusterConfig, HostPort, NodeSection};
+use dfs_common::{NodeName, Role};
 use dfs_crypto::certificate::Credentials;
 use dfs_crypto::file::read_text;
 
 use crate::args::ClusterArgs;
 use crate::dev::known;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{Code, Failure, Outcome};
 use crate::files::{self, CLUSTER_FILE, TEXT_MAX_BYTES};
 use crate::moment::now;
 use crate::output;
@@ -90,7 +90,9 @@ impl Loaded {
             .admin_credentials()
             .unwrap_or_else(|| self.config.credentials.clone());
         let mut credentials = load_credentials(&directory)?;
-        if !self.config.keys.is_empty() && credentials.identity().term.is_due(now()) {
+        // A server renews its own, and its account must keep the files.
+        let renews = !self.config.keys.is_empty() && credentials.name().role != Role::Storage;
+        if renews && credentials.identity().term.is_due(now()) {
             match self.renew(&directory).await {
                 Ok(renewed) => credentials = renewed,
                 Err(failure) => tracing::warn!("the certificate is not renewed: {}", failure.line()),
@@ -98,7 +100,7 @@ impl Loaded {
         }
         let client = AdminClient::connect(self.config.clone(), credentials, ADMIN_DEADLINE).await?;
         // Scheduled backups, standbys and feeds outlive a certificate.
-        if !self.config.keys.is_empty() {
+        if renews {
             client.keep_renewed(&directory);
         }
         Ok(client)
@@ -129,10 +131,32 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
         .find(|path| path.exists());
     match found {
         Some(path) => read(&path),
+        None if storage_file(Path::new(SYSTEM_DIRECTORY)).is_some() => Err(Failure::usage(
+            "this machine has only disks, and can only ask for health and status; administer on a machine with a key \
+             server. To mount here, run dfs client token there, and join with that",
+        )),
         None => Err(Failure::usage(format!(
-            "no cluster is known here; name its file with --cluster FILE or DFS_CLUSTER, put it into {SYSTEM_DIRECTORY}, or start one: dfs bootstrap, or for a trial dfs dev up MOUNTPOINT. A machine with only disks cannot administer"
+            "no cluster is known here; name its file with --cluster FILE or DFS_CLUSTER, put it into {SYSTEM_DIRECTORY}, or start one: dfs bootstrap, or for a trial dfs dev up MOUNTPOINT"
         ))),
     }
+}
+
+/// The configuration of the newest storage node in a machine's directory.
+pub(crate) fn storage_file(directory: &Path) -> Option<PathBuf> {
+    let nodes = std::fs::read_dir(directory.join("nodes")).ok()?.flatten();
+    let files = nodes.filter_map(|entry| {
+        let name: NodeName = entry.file_name().to_str()?.parse().ok()?;
+        Some((name, entry.path().join("node.toml"))).filter(|(_, file)| name.role == Role::Storage && file.exists())
+    });
+    files.max().map(|(_, file)| file)
+}
+
+/// Like [`find`], but a machine that has only disks asks as one of its storage nodes.
+pub(crate) fn find_for_status(arguments: &ClusterArgs) -> Outcome<Loaded> {
+    find(arguments).or_else(|failure| match storage_file(Path::new(SYSTEM_DIRECTORY)) {
+        Some(file) if failure.code == Code::Usage => read(&file),
+        _ => Err(failure),
+    })
 }
 
 /// Reads one file, resolves its host names, and checks all that needs no server.

@@ -79,6 +79,10 @@ codes! {
     MetaBanned = "META_BANNED",
     NodeOutvoted = "NODE_OUTVOTED",
     ChangesLost = "CHANGES_LOST",
+    MachineEssential = "MACHINE_ESSENTIAL",
+    StorageNearlyFull = "STORAGE_NEARLY_FULL",
+    UpgradeOpen = "UPGRADE_OPEN",
+    MetaFrozen = "META_FROZEN",
 }
 
 impl fmt::Display for HealthCode {

@@ -141,9 +141,10 @@ impl Standing {
     }
 
     fn is_due(&self, chance: u64) -> bool {
-        let time_to_vote = self.log.time_to_vote();
+        let (time_to_vote, measured) = (self.log.time_to_vote(), self.transport.round_trip());
         let mut elections = self.elections.lock();
-        let round_trip = elections.round_trip();
+        // The link may have become slower since the last leader spoke.
+        let round_trip = elections.round_trip().max(measured);
         elections.vote_takes(time_to_vote + round_trip);
         Instant::now() >= elections.due(chance)
     }

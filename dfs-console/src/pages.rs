@@ -11,11 +11,20 @@ use crate::layout::{Action, Body, Column, Input, Page, Section};
 /// Subjects that the row of equal findings names.
 const SUBJECTS_MAX: usize = 8;
 
-/// One row for each code, the gravest first.
+/// One row for each code, the gravest first, and consequences after their cause.
 pub(crate) fn grouped(mut findings: Vec<Value>) -> Vec<Value> {
     let rank = |it: &Value| ["degraded", "ok"].iter().position(|word| it["severity"] == *word);
-    findings.sort_by_key(|it| (rank(it), plain(&it["code"])));
-    let groups = findings.chunk_by(|one, other| one["code"] == other["code"]);
+    let root = |it: &Value| plain(it["caused_by"].get("code").unwrap_or(&it["code"]));
+    let mut gravest = std::collections::BTreeMap::new();
+    for finding in &findings {
+        let known = gravest.entry(root(finding)).or_insert(rank(finding));
+        *known = rank(finding).min(*known);
+    }
+    findings.sort_by_cached_key(|it| {
+        let cause = (gravest.get(&root(it)).copied(), root(it));
+        (cause, it["caused_by"].is_object(), rank(it), plain(&it["code"]))
+    });
+    let groups = findings.chunk_by(|one, other| one["code"] == other["code"] && root(one) == root(other));
     let rows = groups.map(|equal| {
         let mut row = equal[0].clone();
         if equal.len() > 1 {
@@ -30,6 +39,9 @@ pub(crate) fn grouped(mut findings: Vec<Value>) -> Vec<Value> {
                 ""
             };
             row["detail"] = format!("{}. Likewise: {}{more}", plain(&row["detail"]), others.join(", ")).into();
+        }
+        if row["caused_by"].is_object() && row["severity"] != "failed" {
+            row["remedy"] = format!("follows from {}", root(&row)).into();
         }
         row["count"] = equal.len().into();
         if row["severity"] == "ok" {

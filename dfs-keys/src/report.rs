@@ -100,7 +100,7 @@ impl KeyService {
     pub(crate) fn report(&self) -> KeyReport {
         let ((wrapper, wrapper_fault), vault) = (self.masters.condition(), self.known());
         let (engine, committed) = (self.consensus.status(), *self.reporter.committed.lock());
-        let leads = engine.leadership.is_self;
+        let leads = self.consensus.confirmed_within(OUT_OF_TOUCH_AFTER);
         KeyReport {
             wrapper,
             wrapper_fault,

@@ -284,6 +284,10 @@ singles! {
         ChainsNotSpread = "dfs_chains_not_spread", None, Gauge, META,
             "Chains with two members in one machine, rack or site, although there are others. Only at the leader.";
         Machines = "dfs_storage_machines", None, Gauge, META, "Machines with storage nodes. Only at the leader.";
+        MachinesDown = "dfs_machines_down", None, Gauge, META, "Machines of which no server answers. Only at the leader.";
+        MachinesEssential = "dfs_machines_essential", None, Gauge, META,
+            "Machines whose loss would stop a cluster of several. Only at the leader.";
+        Health = "dfs_health", None, Gauge, META, "0 for ok, 1 for degraded, 2 for failed. Only at the leader.";
         RoundTripAllowed = "dfs_round_trip_allowed_seconds", None, Gauge, META,
             "The round trip between servers that leases allow for; 0 on a local network. Only at the leader.";
         FeedsBehind = "dfs_feeds_behind", None, Gauge, META,

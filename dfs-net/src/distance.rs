@@ -16,7 +16,7 @@ const WINDOW: Duration = Duration::from_secs(1);
 const FRESH: Duration = Duration::from_secs(5);
 
 /// No connection lasts with a longer round trip; see `transport`.
-const FAR_MAX: Duration = Duration::from_millis(700);
+pub(crate) const FAR_MAX: Duration = Duration::from_millis(700);
 
 #[derive(Clone, Copy, Debug)]
 struct Windows {

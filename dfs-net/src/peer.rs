@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::batch::Batches;
 use crate::boxed::BoxFuture;
 use crate::connect::{Standing, There};
-use crate::distance::NEAR;
+use crate::distance::{FAR_MAX, NEAR};
 use crate::error::NetError;
 use crate::frame::{self, FrameError, ORIGIN_BYTES, PREFIX_BYTES, ResetOnDrop};
 use crate::line::Line;
@@ -213,6 +213,14 @@ impl Peer {
         Ok((codec::decode_within::<MAX_ANSWER_SIZE_BYTES, _>(&header)?, payload))
     }
 
+    /// Whether the process is there within this time, even if it refuses this one.
+    pub fn answers(&self, time: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let connected = timeout(time, self.inner.connection(&self.inner.control, Lane::Control)).await;
+            matches!(connected, Ok(Ok(_) | Err(NetError::Refused { .. })))
+        })
+    }
+
     /// Sends a request from one metadata server to another, and gets no answer. It is lost if the
     /// connection breaks.
     pub async fn post<Q: Serialize + Sync>(&self, request: &Q, deadline: Duration) -> Result<(), NetError> {
@@ -296,7 +304,7 @@ impl PeerInner {
         let mut exchange = self.exchange((lane, trace), header, payload, deadline);
         let mut answer = timeout(deadline, &mut exchange).await;
         if answer.is_err()
-            && let more = ROUND_TRIPS * self.there.distance.get()
+            && let more = ROUND_TRIPS * self.distance_when_late(lane)
             && !more.is_zero()
         {
             answer = timeout(more, &mut exchange).await;
@@ -309,6 +317,19 @@ impl PeerInner {
         }));
         span.end(answer.as_ref().err().map(|error| error.clone().into()).as_ref());
         answer
+    }
+
+    /// If the link has become slower than a deadline, no answer arrives to show that. QUIC knows it
+    /// from acknowledgements.
+    fn distance_when_late(&self, lane: Lane) -> Duration {
+        let slot = if lane == Lane::Control {
+            &self.control
+        } else {
+            &self.bulk[0]
+        };
+        let estimate = slot.standing().map(|standing| standing.connection.rtt());
+        let estimate = estimate.filter(|time| *time >= NEAR).unwrap_or_default();
+        self.there.distance.get().max(estimate.min(FAR_MAX))
     }
 
     fn exchange<'a>(

@@ -55,6 +55,7 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::DiskReplaced
         | C::DiskCondemned
         | C::StorageFull
+        | C::StorageNearlyFull
         | C::MetaNearlyFull
         | C::KeyWrapperFailed => is_unheard || is_down,
         // These end with the process.
@@ -88,6 +89,9 @@ fn lacks_report(status: &ClusterStatus, problem: &Problem, led_ms: u64) -> bool 
         | C::MachineNameShared
         | C::FeedBehind
         | C::GatewayDown
+        | C::MachineEssential
+        | C::UpgradeOpen
+        | C::MetaFrozen
         | C::SnapshotLate
         | C::BackupOld
         | C::StandbyBehind

@@ -1,7 +1,5 @@
 //! What each code means: `dfs health explain`, and docs/reference/health.md.
 
-use std::fmt::Write as _;
-
 use dfs_common::HealthCode;
 
 use super::severity::Health;
@@ -63,7 +61,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "Names and attributes can be neither read nor changed. Data in files that are open can be read for a \
              moment. Nothing is lost.",
             "Start metadata servers until enough run: `dfs machine start` on their machines. If they run, check \
-             the network between them. If disks are lost, see `docs/guides/recovery.md`. This code cannot be muted, \
+             the network between them. If too many are lost for good: `dfs recover`. This code cannot be muted, \
              and is not in the history, since only a leader records it.",
         ],
     ),
@@ -200,7 +198,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     ),
     entry(
         HealthCode::StorageFull,
-        Health::Ok,
+        Health::Failed,
         "The disk of a storage node is full",
         [
             "The files of the cluster, or of other programs on that disk, have filled it.",
@@ -214,7 +212,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         "The disk of a metadata or key server is nearly full",
         [
             "Other programs have filled it, or the file system has more names than the disk has room for.",
-            "When it is full and this server leads, nothing new can be created. Reading and removing still work.",
+            "When it is full and this server leads, nothing new can be created, and the severity is `failed`. Reading and removing still work.",
             "Make room on the disk that holds `/var/lib/dfs`. No restart is needed.",
         ],
     ),
@@ -571,77 +569,45 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
             "The mount's log names each change. Check those files, and write them again.",
         ],
     ),
+    entry(
+        HealthCode::MachineEssential,
+        Health::Degraded,
+        "The loss of one machine would stop the cluster",
+        [
+            "It has two metadata or key servers, or fewer than three machines have disks.",
+            "Everything works while that machine runs.",
+            "Let another machine join: `dfs machine add`. One that has only disks can join again with `--no-disk`, \
+             and takes the servers.",
+        ],
+    ),
+    entry(
+        HealthCode::StorageNearlyFull,
+        Health::Ok,
+        "The disk of a storage node is over 85 % full",
+        [
+            "The files of the cluster, or of other programs on that disk, have grown.",
+            "None yet. When it is full, writes fail.",
+            "Remove files, or add disks (`dfs machine add`).",
+        ],
+    ),
+    entry(
+        HealthCode::UpgradeOpen,
+        Health::Ok,
+        "An upgrade is not finalized",
+        [
+            "This program is of a later release than the cluster's protocol.",
+            "New features wait, and you can still go back. This code is not in the history.",
+            "Upgrade what `dfs upgrade status` lists, then run `dfs upgrade finalize`.",
+        ],
+    ),
+    entry(
+        HealthCode::MetaFrozen,
+        Health::Failed,
+        "The metadata is frozen for a conversion",
+        [
+            "`dfs meta convert` has run, and the servers have not restarted in the other mode.",
+            "Nothing can be changed.",
+            "Finish the conversion, as `docs/guides/byzantine.md` describes.",
+        ],
+    ),
 ];
-
-/// docs/reference/health.md
-#[must_use]
-pub fn document() -> String {
-    let mut text = String::from(INTRODUCTION);
-    for &code in HealthCode::ALL {
-        let explanation = explain(code);
-        let summary = format!("{}. Severity: {}.", explanation.summary, explanation.severity);
-        let summary = wrap(&summary, DOCUMENT_COLUMNS).join("\n");
-        let _ = write!(text, "\n## {code}\n\n{summary}\n\n");
-        for (title, part) in explanation.parts() {
-            for (number, line) in wrap(&format!("- {title}: {part}"), DOCUMENT_COLUMNS - 2)
-                .iter()
-                .enumerate()
-            {
-                let indent = if number == 0 { "" } else { "  " };
-                let _ = writeln!(text, "{indent}{line}");
-            }
-        }
-    }
-    text + &crate::advice::document()
-}
-
-const DOCUMENT_COLUMNS: usize = 100;
-
-const INTRODUCTION: &str = "\
-# Health
-
-Printed by `core/health/src/explain.rs`; a test compares it with this file.
-
-`dfs health` prints one line for each kind of finding, and `dfs health detail` prints every finding
-with its remedy. Each kind has a code, and `dfs health explain CODE` prints its part of this page.
-The severity is `failed` if something cannot be read or written, `degraded` if something is missing,
-and `ok` if it only needs attention in time.
-
-While a code is muted (`dfs health mute CODE --for 4h`), its findings change neither the exit code
-nor the health of the cluster. They are still shown. `dfs events --since 1h` lists when each finding
-was raised and cleared.
-
-The remedies use the paths and systemd units of `dfs bootstrap`, with example names for servers.
-[Recovery](../guides/recovery.md) has the longer procedures.
-
-A finding stays until a report disproves it. While its server is down, or has not reported to a new
-metadata leader, its text ends in \"(as last reported)\".
-";
-
-/// Breaks text into lines of at most so many characters, but never inside a `command`.
-#[must_use]
-pub fn wrap(text: &str, columns: usize) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
-    let mut in_command = false;
-    for word in text.split_whitespace() {
-        match words.last_mut() {
-            Some(command) if in_command => {
-                command.push(' ');
-                command.push_str(word);
-            }
-            _ => words.push(word.to_owned()),
-        }
-        in_command ^= word.matches('`').count() % 2 == 1;
-    }
-    let mut lines: Vec<String> = Vec::new();
-    for word in words {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= columns => {
-                line.push(' ');
-                line.push_str(&word);
-            }
-            _ => lines.push(word),
-        }
-    }
-    lines
-}

@@ -1,5 +1,6 @@
 //! One thing that is wrong, and how the metadata group records it.
 
+use dfs_common::wire::PROTOCOL_VERSION;
 use dfs_common::wire::health::Muted;
 use dfs_common::{HealthCode, Problem};
 use serde::Serialize;
@@ -22,6 +23,15 @@ pub struct Finding {
     pub remedy: String,
     /// For how much longer it is muted. `None`: it is not muted.
     pub muted_seconds: Option<u32>,
+    /// The finding of which this one is a consequence. That one has no cause of its own.
+    pub caused_by: Option<Cause>,
+}
+
+/// Names a finding.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Cause {
+    pub code: HealthCode,
+    pub subject: String,
 }
 
 impl Finding {
@@ -35,14 +45,33 @@ impl Finding {
             detail,
             remedy,
             muted_seconds: None,
+            caused_by: None,
         }
+    }
+
+    /// Its cause, or itself if it has none.
+    #[must_use]
+    pub fn root(&self) -> Cause {
+        self.caused_by.clone().unwrap_or_else(|| Cause {
+            code: self.code,
+            subject: self.subject.clone(),
+        })
+    }
+
+    /// The asker adds this, since programs of the release before could not read it in a status.
+    #[must_use]
+    pub fn open_upgrade(protocol: u32) -> Option<Self> {
+        let detail = format!("the upgrade from protocol {protocol} to {PROTOCOL_VERSION} is not finalized");
+        let remedy = "upgrade what dfs upgrade status lists, then: dfs upgrade finalize".to_owned();
+        (protocol < PROTOCOL_VERSION).then(|| Self::new(HealthCode::UpgradeOpen, "", detail, remedy))
     }
 
     /// No metadata server can report this, since only a leader knows the status.
     #[must_use]
     pub fn no_leader() -> Self {
         let remedy = "start metadata servers until two of three (in Byzantine mode, three of four) run and reach \
-                      each other: dfs machine start on their machines; for the log: journalctl -u dfs@meta-N";
+                      each other: dfs machine start on their machines; for the log: journalctl -u dfs@meta-N. \
+                      If too many are lost for good, on a machine that is left: dfs recover";
         let detail = "the metadata servers have no leader";
         Self::new(HealthCode::NoLeader, "", detail.to_owned(), remedy.to_owned())
     }
@@ -69,12 +98,16 @@ pub const PROBLEMS_MAX: usize = 1_000;
 const SUBJECT_MAX_BYTES: usize = 200;
 const DETAIL_MAX_BYTES: usize = 500;
 
-/// The findings in the form in which the metadata group records them, the worst first.
+/// The findings in the form in which the metadata group records them. Consequences come last, so
+/// that they crowd out no cause.
 #[must_use]
 pub fn problems(findings: &[Finding]) -> Vec<Problem> {
     let cut = |text: &str, max| text[..text.floor_char_boundary(max)].to_owned();
-    let worst = findings.iter().take(PROBLEMS_MAX);
-    worst
+    let (causes, consequences): (Vec<_>, Vec<_>) = findings.iter().partition(|it| it.caused_by.is_none());
+    causes
+        .into_iter()
+        .chain(consequences)
+        .take(PROBLEMS_MAX)
         .map(|finding| Problem {
             code: finding.code,
             subject: cut(&finding.subject, SUBJECT_MAX_BYTES),

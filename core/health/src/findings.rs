@@ -3,15 +3,18 @@
 use dfs_chain::{WayOut, way_out};
 use dfs_common::level::REPLICATION_TARGET;
 use dfs_common::time::readable_seconds;
-use dfs_common::units::{is_full, readable_size};
+use dfs_common::units::{fillable_bytes, is_full, readable_size};
 use dfs_common::wire::health::{AsideCause, StandsAside};
 
 use dfs_common::wire::meta::{ClusterStatus, DiskRoom, MetaStatus, Panicked, ShortTrail, StorageStatus, WrongClock};
-use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MemberState, MetaId, NodeInfo, NodeName, StorageId};
+use dfs_common::{ChainId, ChainInfo, Duty, HealthCode, Level, MemberState, MetaId, NodeName, Role, StorageId};
 
 use super::finding::Finding;
+use super::severity::Health;
 
-/// All findings, the worst first.
+const NEARLY_FULL_PERCENT: u64 = 85;
+
+/// All findings, the worst first, and each cause before its consequences.
 #[must_use]
 pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
     let mut found = Findings::default();
@@ -19,11 +22,12 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
         found.0.push(Finding::no_leader());
     }
     for (&id, server) in &status.meta {
-        found.metadata_server(id, server);
+        found.metadata_server(status, id, server);
     }
     for (&id, node) in &status.storage {
-        found.presence(id, node, status.routing.nodes.get(&id));
+        found.presence(status, id, node);
         found.disk(id, node);
+        found.space(status, id, node);
     }
     found.locked_out(status);
     found.liars(status);
@@ -56,7 +60,7 @@ pub fn findings(status: &ClusterStatus) -> Vec<Finding> {
     for finding in &mut found {
         finding.mute(&status.muted);
     }
-    found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    crate::causes::arrange(status, &mut found);
     found
 }
 
@@ -72,6 +76,13 @@ impl Findings {
         remedy: impl Into<String>,
     ) {
         self.0.push(Finding::new(code, subject, detail.into(), remedy.into()));
+    }
+
+    /// Gives the last finding another severity than its code usually has.
+    fn weigh(&mut self, severity: Health) {
+        if let Some(last) = self.0.last_mut() {
+            last.severity = severity;
+        }
     }
 
     /// A server that is refused is not down, whatever it looks like.
@@ -133,6 +144,10 @@ impl Findings {
                     detail,
                     format!("dfs health explain {}", problem.code),
                 );
+                // Its chains go on without a node that is down.
+                if problem.code == HealthCode::StorageFull {
+                    self.weigh(Health::Degraded);
+                }
             }
         }
         for name in &status.unheard {
@@ -157,18 +172,21 @@ impl Findings {
         }
     }
 
-    fn metadata_server(&mut self, id: MetaId, server: &MetaStatus) {
+    fn metadata_server(&mut self, status: &ClusterStatus, id: MetaId, server: &MetaStatus) {
         let name = NodeName::from(id).to_string();
         if !server.alive {
             self.add(
                 HealthCode::MetaDown,
                 &name,
                 format!("{name} ({}) does not answer, or is still catching up", server.address),
-                format!("on its machine: dfs machine start; for its log: journalctl -u dfs@{name}"),
+                start_remedy(status, id.into()),
             );
         }
         if let Some(room) = server.room {
             self.room(&name, room);
+            if room.is_low() && room.is_short() && status.leader == Some(id) {
+                self.weigh(Health::Failed);
+            }
         }
     }
 
@@ -194,7 +212,8 @@ impl Findings {
     }
 
     /// Whether a storage node takes part in the cluster.
-    fn presence(&mut self, id: StorageId, node: &StorageStatus, info: Option<&NodeInfo>) {
+    fn presence(&mut self, status: &ClusterStatus, id: StorageId, node: &StorageStatus) {
+        let info = status.routing.nodes.get(&id);
         let name = &NodeName::from(id).to_string();
         if !node.replaced.is_empty() {
             self.add(
@@ -247,7 +266,7 @@ impl Findings {
                 HealthCode::NodeDown,
                 name,
                 format!("{name} ({}) does not answer", node.address),
-                format!("on its machine: dfs machine start; for its log: journalctl -u dfs@{name}"),
+                start_remedy(status, id.into()),
             );
         }
     }
@@ -260,18 +279,6 @@ impl Findings {
                 name,
                 format!("{name} has run out of {short}"),
                 format!("give {name} what it lacks, and restart it if it has ended"),
-            );
-        }
-        if node.alive && is_full(node.total_bytes, node.used_bytes) {
-            self.add(
-                HealthCode::StorageFull,
-                name,
-                format!(
-                    "{name}: its disk is full ({} of {} used), so writes to its chains may fail",
-                    readable_size(node.used_bytes),
-                    readable_size(node.total_bytes)
-                ),
-                "remove files, or add disks: dfs machine add",
             );
         }
         if node.damage.lost > 0 {
@@ -290,6 +297,27 @@ impl Findings {
                 format!("{name}: {open} chunks or stores are damaged and being mended"),
                 "wait until they are repaired; list them: dfs scrub errors",
             );
+        }
+    }
+
+    fn space(&mut self, status: &ClusterStatus, id: StorageId, node: &StorageStatus) {
+        let (total, used) = (node.total_bytes, node.used_bytes);
+        let is_nearly_full =
+            || u128::from(used) * 100 > u128::from(fillable_bytes(total)) * u128::from(NEARLY_FULL_PERCENT);
+        if !node.alive || !(is_full(total, used) || is_nearly_full()) {
+            return;
+        }
+        let name = &NodeName::from(id).to_string();
+        let usage = format!("{} of {} used", readable_size(used), readable_size(total));
+        let remedy = "remove files, or add disks: dfs machine add";
+        if !is_full(total, used) {
+            let detail = format!("{name}: its disk is nearly full ({usage})");
+            return self.add(HealthCode::StorageNearlyFull, name, detail, remedy);
+        }
+        let detail = format!("{name}: its disk is full ({usage}), so writes to its chains may fail");
+        self.add(HealthCode::StorageFull, name, detail, remedy);
+        if status.routing.chains.values().all(|chain| chain.state_of(id).is_none()) {
+            self.weigh(Health::Ok);
         }
     }
 
@@ -422,6 +450,20 @@ impl Findings {
     }
 }
 
+/// The remedy for a server that does not answer.
+pub(super) fn start_remedy(status: &ClusterStatus, server: NodeName) -> String {
+    let log = format!("for its log: journalctl -u dfs@{server}");
+    match status.routing.locations.get(&server).map(|at| &at.machine) {
+        Some(machine) => {
+            format!("on {machine}: dfs machine start; {log}; if {machine} is lost: dfs machine replace {machine}")
+        }
+        None if server.role == Role::Storage => format!("on its machine: dfs machine start; {log}"),
+        None => format!(
+            "on its machine: dfs machine start, or repeat its unfinished dfs join; {log}; if that is lost: dfs machine replace {server}"
+        ),
+    }
+}
+
 /// The remedy for whatever keeps a member of the chain from serving.
 fn degraded_remedy(status: &ClusterStatus, chain: &ChainInfo) -> String {
     let mut absent = chain
@@ -434,6 +476,8 @@ fn degraded_remedy(status: &ClusterStatus, chain: &ChainInfo) -> String {
             Some(format!("let {name} in again (NODE_LOCKED_OUT)"))
         } else if node.fault.is_some() || node.aside.is_some() || !node.replaced.is_empty() {
             Some(format!("see the finding about {name}"))
+        } else if !node.alive && status.routing.nodes.get(&member.node).is_some_and(|it| it.is_retiring) {
+            Some("add machines if fewer than three have disks (dfs machine add)".to_owned())
         } else if !node.alive {
             Some("start its nodes that are down".to_owned())
         } else {

@@ -4,7 +4,7 @@ use dfs_common::wire::keys::{KeyReport, WrapperKind};
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::{HealthCode, MetaId, NodeName, VolumeId};
 
-use super::findings::Findings;
+use super::findings::{Findings, start_remedy};
 
 impl Findings {
     pub(super) fn key_service(&mut self, status: &ClusterStatus) {
@@ -23,7 +23,7 @@ impl Findings {
                     HealthCode::KeyServerDown,
                     &name.to_string(),
                     format!("{name} is down"),
-                    format!("on its machine: dfs machine start; for its log: journalctl -u dfs@{name}"),
+                    start_remedy(status, *name),
                 ),
             }
         }

@@ -8,6 +8,8 @@
 
 mod advice;
 mod carried;
+mod causes;
+mod document;
 mod explain;
 mod finding;
 mod findings;
@@ -21,9 +23,10 @@ mod tests;
 
 pub use advice::advice;
 pub use carried::{silent_servers, unconfirmed};
-pub use explain::{Explanation, document, explain, wrap};
-pub use finding::{Finding, PROBLEMS_MAX, problems};
+pub use document::{document, wrap};
+pub use explain::{Explanation, explain};
+pub use finding::{Cause, Finding, PROBLEMS_MAX, problems};
 pub use findings::{chain_list, findings, way_back};
 pub use machines::{Machine, machines};
 pub use severity::Health;
-pub use spare::needed_for;
+pub use spare::{Loss, lack_of_room, needed_for};

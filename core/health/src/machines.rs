@@ -11,6 +11,7 @@ use dfs_common::{Duty, HealthCode, NodeName, Role};
 
 use super::carried::silent_servers;
 use super::findings::Findings;
+use super::spare::Loss;
 
 /// The servers that have reported one machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,11 +48,11 @@ impl Findings {
                 let servers: Vec<_> = machine.servers.iter().map(ToString::to_string).collect();
                 let mut nodes = status.routing.nodes.values();
                 let remedy = match nodes.find(|info| machine.servers.contains(&info.id.into())) {
-                    Some(info) if info.is_retiring => "wait until its chains have moved: dfs resync status".to_owned(),
+                    Some(info) if machine.servers.iter().all(|it| it.role == Role::Storage) && info.is_retiring => "wait until its chains have moved: dfs resync status. If nothing moves, three other machines need disks with room: dfs machine add".to_owned(),
                     Some(info) if info.duty == Duty::Maintenance => {
                         format!("start it, then: dfs machine maintenance {name} --end")
                     }
-                    _ => format!("start it, or if it is lost: dfs machine replace {name}"),
+                    _ => format!("start it (without systemd, there: dfs machine start), or if it is lost: dfs machine replace {name}"),
                 };
                 self.add(
                     HealthCode::MachineDown,
@@ -73,7 +74,7 @@ impl Findings {
                 "give each its own host name, or set machine under [node] for each of its servers",
             );
         }
-        self.spread(status);
+        self.spread(status, &all);
         for (from, link) in &status.slow_links {
             let is_mount = matches!(from.role, Role::Client | Role::Admin);
             let limit = if is_mount {
@@ -93,7 +94,7 @@ impl Findings {
         }
     }
 
-    fn spread(&mut self, status: &ClusterStatus) {
+    fn spread(&mut self, status: &ClusterStatus, all: &BTreeMap<String, Machine>) {
         let (routing, domains) = (&status.routing, Domains::of(&status.routing));
         let narrow: Vec<_> = routing
             .chains
@@ -109,14 +110,26 @@ impl Findings {
             );
         }
         let count = domains.count(DomainKind::Machine);
-        let is_development = count == 1 && routing.nodes.values().all(|info| info.address.ip().is_loopback());
-        if (1..REPLICATION_TARGET).contains(&count) && !is_development && !routing.chains.is_empty() {
-            self.add(
-                HealthCode::FewMachines,
-                "",
-                format!("storage nodes are on {count} of the 3 machines that it takes to survive the loss of one"),
-                "add machines until there are three: dfs machine add",
-            );
+        let has_few = (1..REPLICATION_TARGET).contains(&count) && !routing.chains.is_empty();
+        if has_few {
+            let detail = match all.len() {
+                1 => "the whole cluster is on one machine, and does not survive its loss".to_owned(),
+                _ => format!("storage nodes are on {count} of the 3 machines that it takes to survive the loss of one"),
+            };
+            let remedy = if routing.nodes.values().all(|info| info.address.ip().is_loopback()) {
+                "keep data that matters in a cluster of three machines; see: dfs bootstrap --help"
+            } else {
+                "add machines until there are three: dfs machine add"
+            };
+            self.add(HealthCode::FewMachines, "", detail, remedy);
+        }
+        for (name, machine) in all.iter().filter(|_| all.len() > 1) {
+            // With enough machines, such chains move by themselves, and count as not spread.
+            let of_chains = || has_few.then(|| Loss::of_chains(status, &machine.servers)).flatten();
+            if let Some(loss) = Loss::of_groups(status, &machine.servers).or_else(of_chains) {
+                let detail = format!("without machine {name}, {loss}");
+                self.add(HealthCode::MachineEssential, name, detail, loss.remedy());
+            }
         }
     }
 }

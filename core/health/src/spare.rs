@@ -1,7 +1,13 @@
-//! Whether the cluster can spare a server for a restart.
+//! Whether the cluster can spare servers, for a restart or for good.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use dfs_chain::{DomainKind, Domains};
+use dfs_common::level::{REPLICATION_TARGET, majority};
+use dfs_common::units::{fillable_bytes, readable_size};
 use dfs_common::wire::meta::ClusterStatus;
-use dfs_common::{MetaId, NodeName, Role};
+use dfs_common::{Duty, Level, MetaId, NodeName, Role, StorageId};
 
 /// A follower that lacks more entries would delay commands if the group depended on it.
 const ENTRIES_BEHIND_MAX: u64 = 1_000;
@@ -50,4 +56,89 @@ fn group(status: &ClusterStatus, role: Role) -> Vec<(NodeName, bool)> {
     servers
         .map(|&id| (NodeName::new(Role::Keys, id.0), is_well(id)))
         .collect()
+}
+
+/// What stops without some servers, even if all others are well. So waiting does not help.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    Majority(Role),
+    /// So many chains take no writes.
+    Chains(usize),
+}
+
+impl Loss {
+    #[must_use]
+    pub fn of_groups(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Option<Self> {
+        let lacks_majority = |&role: &Role| {
+            let all = group(status, role);
+            let left = all.iter().filter(|(name, _)| !servers.contains(name)).count();
+            left < all.len() && left < majority(all.len())
+        };
+        [Role::Meta, Role::Keys]
+            .into_iter()
+            .find(lacks_majority)
+            .map(Self::Majority)
+    }
+
+    #[must_use]
+    pub fn of_chains(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Option<Self> {
+        let short = status.routing.chains.values().filter(|chain| {
+            let left = chain.members.iter().filter(|it| !servers.contains(&it.node.into()));
+            left.count() < Level::Quorum.min_in_sync()
+        });
+        Some(short.count()).filter(|&count| count > 0).map(Self::Chains)
+    }
+
+    /// What to do if those are the servers of one machine.
+    #[must_use]
+    pub const fn remedy(self) -> &'static str {
+        match self {
+            Self::Majority(_) => {
+                "let another machine take one of them: dfs machine add, then dfs join TOKEN --disk DIR on a new \
+                 machine, or dfs join TOKEN --no-disk on one that has only disks"
+            }
+            Self::Chains(_) => "give three machines disks: dfs machine add, then dfs join TOKEN --disk DIR",
+        }
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Majority(Role::Meta) => f.write_str("the metadata servers would have no majority"),
+            Self::Majority(_) => f.write_str("the key servers would have no majority"),
+            Self::Chains(count) => write!(f, "{count} chains could not be written"),
+        }
+    }
+}
+
+/// Why the data does not fit on the other nodes. With three or more domains of a kind, each takes
+/// at most one copy of everything, however large it is.
+#[must_use]
+pub fn lack_of_room(status: &ClusterStatus, leaving: &BTreeSet<StorageId>) -> Option<String> {
+    let (copies, domains) = (REPLICATION_TARGET as u64, Domains::of(&status.routing));
+    let one_copy = status.storage.values().map(|it| it.used_bytes / copies).sum::<u64>();
+    let mut rooms = DomainKind::ALL.map(|kind| (kind, BTreeMap::<usize, u64>::new()));
+    for info in status.routing.nodes.values() {
+        if info.duty != Duty::Draining && !leaving.contains(&info.id) {
+            // A node that has not reported may have any size.
+            let total = Some(status.storage.get(&info.id)?.total_bytes).filter(|&total| total > 0)?;
+            for (kind, room) in &mut rooms {
+                let room = room.entry(domains.number(info.id, *kind)).or_default();
+                *room = room.saturating_add(fillable_bytes(total));
+            }
+        }
+    }
+    rooms.into_iter().find_map(|(kind, room)| {
+        let most = one_copy * (1 + copies.saturating_sub(room.len() as u64));
+        let usable: u64 = room.values().map(|&bytes| bytes.min(most)).sum();
+        (usable < copies * one_copy).then(|| {
+            format!(
+                "the data does not fit: three copies take {}, and spread over each {kind} that stays, there is room for \
+                 {}; add disks first: dfs machine add",
+                readable_size(copies * one_copy),
+                readable_size(usable)
+            )
+        })
+    })
 }

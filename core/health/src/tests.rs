@@ -184,11 +184,25 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         }
         HealthCode::NotReported => status.unheard.push(StorageId(2).into()),
         HealthCode::ChainsNotSpread => locate(status, &["a", "a", "b", "c"]),
-        HealthCode::FewMachines => locate(status, &["a", "a", "b"]),
+        HealthCode::FewMachines => locate(status, &["a", "a", "a"]),
+        HealthCode::MachineEssential => {
+            locate(status, &["a", "b", "c"]);
+            place(status, Role::Meta, &["a", "a", "b"]);
+        }
+        HealthCode::StorageNearlyFull => (node(status).used_bytes, node(status).total_bytes) = (88 << 30, 100 << 30),
+        // The asker finds this.
+        HealthCode::UpgradeOpen => {}
+        HealthCode::MetaFrozen => status.unconfirmed.push(dfs_common::Problem {
+            code,
+            subject: String::new(),
+            detail: "frozen".into(),
+        }),
         HealthCode::MachineNameShared => locate(status, &["a@10.0.0.1", "a@10.0.0.2", "b"]),
         HealthCode::MachineDown => {
-            locate(status, &["a", "a", "a"]);
-            status.storage.values_mut().for_each(|node| node.alive = false);
+            locate(status, &["a", "b", "c"]);
+            place(status, Role::Meta, &["a", "b", "c"]);
+            node(status).alive = false;
+            status.meta.get_mut(&MetaId(2)).unwrap().alive = false;
         }
         HealthCode::LinkSlow => {
             let link = dfs_common::timing::Link {
@@ -283,6 +297,63 @@ fn locate(status: &mut ClusterStatus, machines: &[&str]) {
     }
 }
 
+fn place(status: &mut ClusterStatus, role: Role, machines: &[&str]) {
+    for (number, machine) in (1..).zip(machines) {
+        let location = status.routing.locations.entry(NodeName::new(role, number));
+        (*machine).clone_into(&mut location.or_default().machine);
+    }
+}
+
+#[test]
+fn a_dead_machine_comes_before_its_consequences() {
+    use HealthCode as C;
+    use MemberState::{Offline, Serving, Syncing};
+    let mut status = healthy();
+    break_it(&mut status, C::MachineDown);
+    break_it(&mut status, C::ClockSkew);
+    states(&mut status, [Serving, Offline, Syncing]);
+    let found = findings(&status);
+    let codes: Vec<_> = found.iter().map(|it| it.code).collect();
+    assert_eq!(
+        codes,
+        [C::MachineDown, C::ChainFailed, C::MetaDown, C::NodeDown, C::ClockSkew]
+    );
+    assert!(found[1..4].iter().all(|it| it.caused_by == Some(found[0].root())));
+    assert_eq!((&found[0].caused_by, &found[4].caused_by), (&None, &None));
+}
+
+#[test]
+fn every_placement_is_ok_only_if_it_survives_any_machine_or_has_just_one() {
+    for number in 0..3_usize.pow(9) {
+        let on: Vec<_> = (0..9).map(|at| ["a", "b", "c"][number / 3_usize.pow(at) % 3]).collect();
+        let mut status = healthy();
+        locate(&mut status, &on[..3]);
+        place(&mut status, Role::Meta, &on[3..6]);
+        place(&mut status, Role::Keys, &on[6..]);
+        let survives = on
+            .chunks(3)
+            .all(|it| it[0] != it[1] && it[1] != it[2] && it[0] != it[2]);
+        let is_one = on.iter().all(|it| *it == on[0]);
+        let found = findings(&status);
+        assert_eq!(Health::of(&found) == Health::Ok, survives || is_one, "{on:?}");
+        assert_eq!(found.is_empty(), survives, "{on:?}");
+    }
+}
+
+#[test]
+fn a_large_machine_does_not_make_up_for_a_small_one() {
+    let mut status = healthy();
+    locate(&mut status, &["a", "b", "c", "d"]);
+    let like = node(&mut status).clone();
+    for (small_gib, fits) in [(35, false), (60, true)] {
+        for (id, total_gib) in (1..).zip([1_000, 1_000, small_gib, 100]) {
+            let disk = status.storage.entry(StorageId(id)).or_insert(like.clone());
+            (disk.used_bytes, disk.total_bytes) = (30 << 30, total_gib << 30);
+        }
+        assert_eq!(crate::lack_of_room(&status, &[StorageId(4)].into()).is_none(), fits);
+    }
+}
+
 /// Adds a key server without a fault.
 fn key_server(status: &mut ClusterStatus) -> &mut KeyReport {
     status.key_servers = vec![(NodeName::new(Role::Keys, 1), None)];
@@ -319,7 +390,11 @@ fn every_code_is_raised_and_cleared_and_has_a_remedy() {
         break_it(&mut status, code);
         let mut found = findings(&status);
         // Each of its servers is down too.
-        found.retain(|it| code != HealthCode::MachineDown || it.code != HealthCode::NodeDown);
+        found.retain(|it| code != HealthCode::MachineDown || it.caused_by.is_none());
+        let behind = u32::from(code == HealthCode::UpgradeOpen);
+        found.extend(crate::Finding::open_upgrade(
+            dfs_common::wire::PROTOCOL_VERSION - behind,
+        ));
         let [finding] = &found[..] else {
             panic!("{code}: {found:?}");
         };

@@ -325,6 +325,8 @@ pub enum HealthCommand {
     Observed(Vec<Problem>),
     /// Mutes findings with this code for this time. 0: unmutes them.
     Mute { code: HealthCode, seconds: u32 },
+    /// The gateways that should be running. From protocol 37 on.
+    Gateways(std::collections::BTreeSet<String>),
 }
 
 /// The result of a command; the same bytes on every server. That of a [`CommandKind::Once`] is

@@ -101,25 +101,62 @@ fn codes(findings: &[Finding]) -> Table {
         let Some(count) = counts.remove(&finding.code) else {
             continue;
         };
-        let more = match count {
-            1 => String::new(),
-            _ => format!("; and {} more", count - 1),
-        };
-        table.row([
-            finding.code.to_string(),
-            format!("{}{more}{}", finding.detail, muted(finding)),
-        ]);
+        let mark = if finding.caused_by.is_some() { "- " } else { "" };
+        table.row([finding.code.to_string(), format!("{mark}{}", summary(finding, count))]);
     }
     table
 }
 
-fn print_findings(view: &StatusView) {
-    for finding in &view.findings {
-        output::line(&format!("  {}{}", finding.detail, muted(finding)));
-        output::line(&format!("    {}: {}", finding.code, finding.remedy));
+/// Each cause with its remedy, and below it one line for each kind of consequence.
+fn detail_lines(findings: &[Finding]) -> Vec<String> {
+    let needs_remedy = |it: &Finding| it.caused_by.is_none() || it.severity == Health::Failed;
+    let is_alike = |one: &Finding, other: &Finding| {
+        let is_of_chain = matches!(one.code, HealthCode::ChainDegraded | HealthCode::ChainFailed);
+        (one.code, &one.caused_by) == (other.code, &other.caused_by)
+            && (!needs_remedy(one) || (is_of_chain && one.remedy == other.remedy))
+    };
+    let mut kinds: Vec<(&Finding, usize)> = Vec::new();
+    for finding in findings {
+        match kinds.iter_mut().rfind(|(first, _)| is_alike(first, finding)) {
+            Some((_, count)) => *count += 1,
+            None => kinds.push((finding, 1)),
+        }
     }
-    for resync in &view.resyncs {
+    let mut lines = Vec::new();
+    for (finding, count) in kinds {
+        let Finding { code, remedy, .. } = finding;
+        let what = summary(finding, count);
+        if finding.caused_by.is_none() {
+            lines.extend([format!("  {what}"), format!("    {code}: {remedy}")]);
+        } else {
+            lines.push(format!("    - {code}: {what}"));
+            lines.extend(needs_remedy(finding).then(|| format!("      {remedy}")));
+        }
+    }
+    lines
+}
+
+/// The first of so many like findings.
+fn summary(first: &Finding, count: usize) -> String {
+    let more = match count {
+        1 => String::new(),
+        _ => format!("; and {} more", count - 1),
+    };
+    format!("{}{more}{}", first.detail, muted(first))
+}
+
+/// A machine is in hundreds of chains.
+const RESYNCS_SHOWN: usize = 5;
+
+fn print_findings(view: &StatusView) {
+    for line in detail_lines(&view.findings) {
+        output::line(&line);
+    }
+    for resync in view.resyncs.iter().take(RESYNCS_SHOWN) {
         output::line(&format!("  {}", status::resync_line(resync)));
+    }
+    if let Some(more @ 1..) = view.resyncs.len().checked_sub(RESYNCS_SHOWN) {
+        output::line(&format!("  and {more} more: dfs resync status"));
     }
     if view.findings.iter().all(|finding| finding.severity == Health::Ok) {
         let (members, nodes, chains) = (view.meta.members.len(), view.storage.len(), view.chains.len());

@@ -140,9 +140,19 @@ async fn accept_data_loss(node: StorageId, cluster: &ClusterArgs) -> Outcome {
     Ok(Code::Ok)
 }
 
+async fn begin_drain(client: &dfs_client::AdminClient, node: StorageId) -> Outcome<()> {
+    let known = client.status().await?;
+    // The group has better words for too few nodes.
+    let has_spare = known.routing.nodes.len() > dfs_common::level::REPLICATION_TARGET;
+    match dfs_health::lack_of_room(&known, &[node].into()).filter(|_| has_spare) {
+        Some(why) => Err(crate::failure::Failure::new(why)),
+        None => Ok(client.administer(node, NodeAction::Drain).await?),
+    }
+}
+
 async fn drain(node: StorageId, cluster: &ClusterArgs) -> Outcome {
     let client = status::connect(cluster).await?;
-    client.administer(node, NodeAction::Drain).await?;
+    begin_drain(&client, node).await?;
     let name = storage_name(node);
     let chains = member_of(&client.status().await?, node);
     client.close().await;
@@ -156,7 +166,7 @@ async fn drain(node: StorageId, cluster: &ClusterArgs) -> Outcome {
 async fn drain_to_the_end(node: StorageId, cluster: &ClusterArgs) -> Outcome {
     let (client, name) = (status::connect(cluster).await?, storage_name(node));
     let all = member_of(&client.status().await?, node).len();
-    client.administer(node, NodeAction::Drain).await?;
+    begin_drain(&client, node).await?;
     let progress = dfs_console::Progress::new(&format!("draining {name}"));
     while let left @ 1.. = member_of(&client.status().await?, node).len() {
         progress.show(all.saturating_sub(left) as u64, all as u64);

@@ -1,9 +1,11 @@
 //! `dfs status`: what the metadata leader knows about the cluster.
 
+use std::collections::BTreeSet;
+
 use dfs_client::AdminClient;
 use dfs_common::wire::keys::WrapperKind;
 use dfs_common::wire::meta::{ClusterStatus, ResyncProgress};
-use dfs_common::{ChainInfo, Duty, ErrorCode, NodeName, Role};
+use dfs_common::{ChainInfo, Duty, ErrorCode, NodeName, RetryClass, Role};
 use dfs_health::{Finding, Health, findings};
 use serde::Serialize;
 
@@ -259,13 +261,13 @@ pub(crate) fn view(status: &ClusterStatus) -> StatusView {
     }
 }
 
-/// Whether files can be created and written. A mount needs no more, even if the cluster is not
-/// healthy.
+/// Whether a mount is of use, even if the cluster is not healthy.
 pub(crate) fn usable(status: &ClusterStatus) -> bool {
-    let is_about_old_files = |finding: &Finding| finding.code == dfs_common::HealthCode::KeysLost;
+    use dfs_common::HealthCode::{KeysLost, MetaNearlyFull, StorageFull};
+    let is_cured_by_removals = |finding: &Finding| matches!(finding.code, KeysLost | StorageFull | MetaNearlyFull);
     findings(status)
         .iter()
-        .all(|finding| finding.severity < Health::Failed || is_about_old_files(finding))
+        .all(|finding| finding.severity < Health::Failed || is_cured_by_removals(finding))
 }
 
 pub(crate) async fn connect(arguments: &ClusterArgs) -> Outcome<AdminClient> {
@@ -274,48 +276,73 @@ pub(crate) async fn connect(arguments: &ClusterArgs) -> Outcome<AdminClient> {
 
 /// The status. Without a leader, only what is known without one.
 pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
-    let mut loaded = config::find(arguments)?;
+    let mut loaded = config::find_for_status(arguments)?;
     let client = loaded.connect_admin().await?;
-    let status = client.status().await;
-    client.close().await;
-    if status.is_ok() && loaded.config.follow_moves {
-        // On a machine without a mount, nothing else keeps this file up to date.
-        let _ = crate::server::moves::follow_once(&mut loaded).await;
+    let (status, mut upgrade) = (client.status().await, None);
+    if status.is_ok() && loaded.config.node.is_none() {
+        upgrade = client.upgrade_status().await.ok();
+        if loaded.config.follow_moves {
+            // On a machine without a mount, nothing else keeps this file up to date.
+            let _ = crate::server::moves::follow_once(&mut loaded).await;
+        }
     }
+    client.close().await;
     match status {
-        Err(error) if error.code == ErrorCode::NotLeader => Ok(StatusView {
-            health: Health::Failed,
-            cluster: loaded.config.cluster.clone(),
-            keys: Vec::new(),
-            meta: MetaView {
-                leader: None,
-                term: 0,
-                log_index: 0,
-                members: loaded
-                    .config
-                    .meta_addresses()
-                    .map(|(id, address)| MetaMemberView {
-                        machine: None,
-                        name: meta_name(id),
-                        address: address.to_string(),
-                        state: "unknown",
-                        log_index: None,
-                        used_bytes: None,
-                        total_bytes: None,
-                    })
-                    .collect(),
-                byzantine: false,
-            },
-            storage: Vec::new(),
-            chains: Vec::new(),
-            resyncs: Vec::new(),
-            gateways: Vec::new(),
-            sessions: 0,
-            inodes: 0,
-            orphans: 0,
-            findings: vec![Finding::no_leader()],
-        }),
-        other => Ok(view(&other?)),
+        Err(error) if error.code == ErrorCode::NotLeader || error.retry_class() != RetryClass::Fatal => {
+            let roll = crate::server::moves::greet_group(&loaded).await;
+            let answered = roll.map(|it| it.answered).unwrap_or_default();
+            if answered.is_empty() && error.code != ErrorCode::NotLeader {
+                return Err(error.into());
+            }
+            Ok(without_leader(&loaded, &answered))
+        }
+        other => {
+            let mut view = view(&other?);
+            view.findings
+                .extend(upgrade.and_then(|it| Finding::open_upgrade(it.protocol)));
+            Ok(view)
+        }
+    }
+}
+
+fn without_leader(loaded: &config::Loaded, answered: &BTreeSet<NodeName>) -> StatusView {
+    let (mut findings, mut members) = (vec![Finding::no_leader()], Vec::new());
+    for (id, address) in loaded.config.meta_addresses() {
+        let (name, is_down) = (meta_name(id), !answered.contains(&id.into()));
+        if is_down {
+            let detail = format!("{name} ({address}) does not answer");
+            let remedy = "on its machine: dfs machine start".to_owned();
+            findings.push(Finding::new(dfs_common::HealthCode::MetaDown, &name, detail, remedy));
+        }
+        members.push(MetaMemberView {
+            machine: None,
+            name,
+            address: address.to_string(),
+            state: if is_down { "down" } else { "unknown" },
+            log_index: None,
+            used_bytes: None,
+            total_bytes: None,
+        });
+    }
+    StatusView {
+        health: Health::Failed,
+        cluster: loaded.config.cluster.clone(),
+        keys: Vec::new(),
+        meta: MetaView {
+            leader: None,
+            term: 0,
+            log_index: 0,
+            members,
+            byzantine: loaded.config.byzantine,
+        },
+        storage: Vec::new(),
+        chains: Vec::new(),
+        resyncs: Vec::new(),
+        gateways: Vec::new(),
+        sessions: 0,
+        inodes: 0,
+        orphans: 0,
+        findings,
     }
 }
 

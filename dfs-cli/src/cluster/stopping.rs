@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use dfs_chain::{ChainEvent, next_chain};
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::{NodeName, Role};
+use dfs_health::Loss;
 use dfs_planner::Impact;
 use serde::Serialize;
 
@@ -73,7 +74,7 @@ pub(crate) async fn check(
     choose: impl FnOnce(&ClusterStatus) -> Outcome<BTreeSet<NodeName>>,
     show: &ShowArgs,
 ) -> Outcome {
-    let client = status::connect(&show.cluster).await?;
+    let client = crate::config::find_for_status(&show.cluster)?.connect_admin().await?;
     let known = client.status().await?;
     client.close().await;
     let servers = choose(&known)?;
@@ -90,14 +91,31 @@ pub(crate) async fn check(
         effects,
         groups,
     };
-    output::print(show.output, &view, || print(&view))?;
+    output::print(show.output, &view, || print(&view, advice(&known, &servers)))?;
     Ok(if view.ok { Code::Ok } else { Code::Degraded })
+}
+
+/// What would let these servers stop.
+fn advice(known: &ClusterStatus, servers: &BTreeSet<NodeName>) -> &'static str {
+    let loss = Loss::of_groups(known, servers).or_else(|| Loss::of_chains(known, servers));
+    let is_one_machine = dfs_health::machines(known).values().any(|it| it.servers == *servers);
+    let can_spread = dfs_chain::Domains::of(&known.routing).count(dfs_chain::DomainKind::Machine) >= 3;
+    match loss {
+        Some(_) if !is_one_machine => "stop fewer at a time",
+        Some(Loss::Chains(_)) if can_spread => "its chains must move to other machines first; see: dfs health detail",
+        Some(loss) => loss.remedy(),
+        None if dfs_health::silent_servers(known).any(|(name, _)| !servers.contains(&name)) => {
+            "first start or replace what is down; see: dfs health detail"
+        }
+        None if known.routing.resyncs_paused => "replicas are out of sync, and copying is paused: dfs resync resume",
+        None => "wait until the others have caught up; see: dfs health detail",
+    }
 }
 
 /// A machine is in hundreds of chains.
 const ROWS_MAX: usize = 12;
 
-fn print(view: &OkToStop) {
+fn print(view: &OkToStop, advice: &str) {
     if view.ok {
         return output::line("yes: every chain can be read and written without them");
     }
@@ -119,7 +137,7 @@ fn print(view: &OkToStop) {
         let kind = if *role == Role::Meta { "metadata" } else { "key" };
         output::line(&format!("the {kind} servers would have no majority"));
     }
-    output::line("no: wait until more replicas are in sync (dfs health detail), or stop fewer at a time");
+    output::line(&format!("no: {advice}"));
 }
 
 #[cfg(test)]

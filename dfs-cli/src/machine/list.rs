@@ -81,7 +81,7 @@ fn view(known: &ClusterStatus, name: String, machine: Machine) -> MachineView {
 }
 
 pub(super) async fn show(show: &ShowArgs) -> Outcome {
-    let client = status::connect(&show.cluster).await?;
+    let client = crate::config::find_for_status(&show.cluster)?.connect_admin().await?;
     let known = client.status().await?;
     client.close().await;
     let views: Vec<_> = machines(&known)

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use dfs_client::members::{self, Membership};
-use dfs_common::{Error, NodeName};
+use dfs_client::members::{self, Membership, RollCall};
+use dfs_common::{Error, NodeName, Role};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{self, Loaded};
@@ -45,11 +45,22 @@ fn awaits_machines(loaded: &Loaded) -> bool {
         .any(|(name, at)| !seen.insert((name.role, at.address.ip())))
 }
 
+/// Greets the other metadata servers in a configuration, with its credentials.
+pub(crate) async fn greet_group(loaded: &Loaded) -> Result<RollCall, Error> {
+    let credentials = dfs_crypto::Credentials::load(&loaded.config.credentials)?;
+    let group = loaded.config.meta_addresses().map(|(id, at)| (NodeName::from(id), at));
+    let others = group.filter(|(name, _)| *name != credentials.name()).collect();
+    members::call_roll(&loaded.config, &credentials, others).await
+}
+
 /// Follows moves until the cluster refuses this member for good, and returns its reason.
-async fn follow(mut loaded: Loaded) -> Error {
+async fn follow(mut loaded: Loaded, role: Role) -> String {
     loop {
+        if role == Role::Meta && greet_group(&loaded).await.is_ok_and(|it| it.is_expelled) {
+            return "another machine has taken its place".to_owned();
+        }
         let pause = match follow_once(&mut loaded).await {
-            Ok(Membership::Ended(refusal)) => return refusal,
+            Ok(Membership::Ended(refusal)) => return refusal.detail,
             Ok(Membership::Current(_)) if !awaits_machines(&loaded) => EVERY,
             _ => SOON,
         };
@@ -66,8 +77,8 @@ pub(crate) fn begin(loaded: &Loaded, name: NodeName, ended: CancellationToken) {
     // Making an endpoint can take a while, and must not delay the requests of a server.
     let work = move || -> std::io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let refusal = runtime.block_on(follow(loaded));
-        tracing::warn!("{name} has no place in the cluster any more: {}", refusal.detail);
+        let refusal = runtime.block_on(follow(loaded, name.role));
+        tracing::warn!("{name} has no place in the cluster any more: {refusal}");
         ended.cancel();
         Ok(())
     };

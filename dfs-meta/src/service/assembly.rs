@@ -71,6 +71,7 @@ pub(super) fn assemble(parts: Parts, nodes: Nodes, tasks: &TaskTracker, shutdown
         purges: Mutex::default(),
         key_announced: Mutex::default(),
         purge_now: tokio::sync::Notify::new(),
+        findings: Mutex::default(),
         losses: Mutex::default(),
         outvoted: Mutex::default(),
         credentials: parts.credentials,

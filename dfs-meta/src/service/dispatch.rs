@@ -139,7 +139,7 @@ async fn lead(shared: &Arc<Shared>, peer: NodeName, request: MetaRequest, time: 
         MetaRequest::Capability { session, inode } => users::capability(shared, peer, (session, inode), time).await,
         MetaRequest::Tokens => tokens::list(shared, peer).await,
         MetaRequest::TokenKeys => tokens::keys(shared).await,
-        MetaRequest::Status => status::answer(shared).await,
+        MetaRequest::Status => status::answer(shared, peer).await,
         MetaRequest::Health(request) => health::events(shared, request).await,
         MetaRequest::Audit(request) => trail::answer(shared, request, time).await.map(MetaResponse::Audit),
         MetaRequest::Routing { known, wait_ms } => routing(shared, known, wait(wait_ms).min(ROUTING_WAIT_MAX)).await,

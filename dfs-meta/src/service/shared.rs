@@ -122,6 +122,8 @@ pub(super) struct Shared {
     pub(super) purge_now: tokio::sync::Notify,
     /// What mounts have reported as lost, and until when it is shown.
     pub(super) losses: Mutex<BTreeMap<NodeName, (u64, String)>>,
+    /// What this leader found at its last look, for metrics.
+    pub(super) findings: Mutex<Option<Vec<dfs_health::Finding>>>,
     /// The last report about each storage node that a reader has outvoted.
     pub(super) outvoted: Mutex<BTreeMap<StorageId, OutvotedReport>>,
 }

@@ -39,10 +39,23 @@ fn fill_and_recover(cluster: &DevCluster, over_mib: u32) {
 
     drop_caches(&cluster.mount);
     assert_eq!(sum("kept"), kept);
+    let health = cluster.admin(&["health", "detail"]).stdout;
+    assert!(
+        health.starts_with("failed") && health.contains("STORAGE_FULL"),
+        "{health}"
+    );
+    let _ = cluster
+        .admin(&["health", "mute", "STORAGE_FULL", "--for", "1h"])
+        .expect_ok("mute");
     // On a busy machine, a loop device may be so slow that its node stands aside for that reason.
     let health = cluster.admin(&["health", "detail"]);
+    let _ = cluster.admin(&["health", "unmute", "STORAGE_FULL"]).expect_ok("unmute");
     let was_slow = || run_in(&cluster.data, "grep -q 'asked to stand aside' log/storage-*.log").ok();
-    assert!(health.ok() || was_slow(), "a full disk is no fault: {}", health.stdout);
+    assert!(
+        health.ok() || was_slow(),
+        "a full disk causes no other fault: {}",
+        health.stdout
+    );
     shell(&format!(
         "mkdir {0} && mv {0} {0}.moved && rmdir {0}.moved",
         at.join("names").display()

@@ -100,6 +100,7 @@ pub(super) fn apply<S: Store>(
                 rows.put(keys::health_event(event.number), store::encode(&event)?);
             }
         }
+        HealthCommand::Gateways(names) => rows.put(keys::GATEWAYS.to_vec(), store::encode(names)?),
         HealthCommand::Mute { code, seconds } => {
             row.muted.retain(|_, until| *until > now);
             row.muted.remove(code);
@@ -115,6 +116,11 @@ pub(super) fn apply<S: Store>(
 }
 
 impl<S: Store> State<S> {
+    pub fn known_gateways(&self) -> Result<BTreeSet<String>, StoreError> {
+        let _cache = self.cache.read();
+        Ok(store::get(&self.store, &keys::GATEWAYS)?.unwrap_or_default())
+    }
+
     pub fn health(&self) -> Result<HealthRow, StoreError> {
         let _cache = self.cache.read();
         Ok(store::get(&self.store, &keys::HEALTH)?.unwrap_or_default())

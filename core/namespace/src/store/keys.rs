@@ -113,6 +113,8 @@ pub const BANS: [u8; 2] = [b'm', 0x18];
 pub const CONVERSIONS: [u8; 2] = [b'm', 0x19];
 /// The cluster's protocol.
 pub const PROTOCOL: [u8; 2] = [b'm', 0x1a];
+/// The gateways that should be running.
+pub const GATEWAYS: [u8; 2] = [b'm', 0x1b];
 
 /// Sorts after every key.
 pub const END: [u8; 1] = [0xff];

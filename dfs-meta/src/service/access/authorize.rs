@@ -126,7 +126,6 @@ const fn is_for_mounts(request: &MetaRequest) -> bool {
                     | GatewayRequest::Report(_)
                     | GatewayRequest::Leave(_)
             )
-            | MetaRequest::Status
     )
 }
 
@@ -164,6 +163,11 @@ fn audience(peer: NodeName, request: &MetaRequest) -> (&'static str, bool, &'sta
     }
     match request {
         MetaRequest::Update(update) => audience_of_update(peer, &update.what),
+        MetaRequest::Status => (
+            purpose(request),
+            !matches!(peer.role, Role::Meta | Role::Keys),
+            "clients, admins and storage nodes",
+        ),
         MetaRequest::Routing { .. } => (
             "read the routing table",
             !matches!(peer.role, Role::Meta | Role::Keys),
@@ -281,9 +285,10 @@ mod tests {
             code: HealthCode::NodeDown,
             seconds: 60,
         };
-        let table: [(MetaRequest, [bool; 4]); 8] = [
+        let table: [(MetaRequest, [bool; 4]); 9] = [
             (mute.once(), [false, false, false, true]),
-            (MetaRequest::Status, [false, false, true, true]),
+            (MetaRequest::Status, [false, true, true, true]),
+            (MetaRequest::Sessions, [false, false, true, true]),
             (
                 Update::OpenSession {
                     label: String::new(),

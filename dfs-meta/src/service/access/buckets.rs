@@ -20,52 +20,70 @@ struct Bucket {
 
 #[derive(Debug, Default)]
 pub(crate) struct Gateways {
-    term: u64,
-    heard_ms: BTreeMap<String, u64>,
+    term: Option<u64>,
+    /// How long each was silent at a time.
+    silences: BTreeMap<String, Silence>,
     buckets: BTreeMap<UserId, Bucket>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Silence {
+    lasted_ms: u64,
+    at_ms: u64,
+}
+
+impl Silence {
+    const fn ms(self, now_ms: u64) -> u64 {
+        self.lasted_ms + now_ms.saturating_sub(self.at_ms)
+    }
+}
+
 impl Gateways {
-    /// What it has heard in an earlier term is out of date.
-    fn enter(&mut self, term: u64, now_ms: u64) {
-        if self.term != term {
-            *self = Self {
-                term,
-                ..Self::default()
+    /// What it has heard in an earlier term is out of date. A term begins with the gateways that
+    /// the group has recorded.
+    pub(crate) fn enter(&mut self, term: u64, now_ms: u64, recorded: impl FnOnce() -> Vec<GatewayStatus>) {
+        if self.term.replace(term) != Some(term) {
+            let silence = |lasted_ms| Silence {
+                lasted_ms,
+                at_ms: now_ms,
             };
+            self.silences = recorded()
+                .into_iter()
+                .map(|it| (it.name, silence(it.silent_ms)))
+                .collect();
+            self.buckets.clear();
         }
-        self.heard_ms.retain(|_, heard_ms| now_ms < *heard_ms + FORGOTTEN_MS);
+        self.silences.retain(|_, silence| silence.ms(now_ms) < FORGOTTEN_MS);
     }
 
-    pub(crate) fn report(&mut self, term: u64, now_ms: u64, name: String) {
-        self.enter(term, now_ms);
+    pub(crate) fn report(&mut self, now_ms: u64, name: String) {
         self.buckets.retain(|_, bucket| now_ms < bucket.at_ms + FORGOTTEN_MS);
-        if self.heard_ms.len() < GATEWAYS_MAX || self.heard_ms.contains_key(&name) {
-            self.heard_ms.insert(name, now_ms);
+        if self.silences.len() < GATEWAYS_MAX || self.silences.contains_key(&name) {
+            self.silences.insert(
+                name,
+                Silence {
+                    lasted_ms: 0,
+                    at_ms: now_ms,
+                },
+            );
         }
     }
 
     pub(crate) fn leave(&mut self, name: &str) {
-        self.heard_ms.remove(name);
+        self.silences.remove(name);
     }
 
-    pub(crate) fn status(&mut self, term: u64, now_ms: u64) -> Vec<GatewayStatus> {
-        self.enter(term, now_ms);
-        let all = self.heard_ms.iter();
-        all.map(|(name, &heard_ms)| GatewayStatus {
+    pub(crate) fn status(&self, now_ms: u64) -> Vec<GatewayStatus> {
+        let all = self.silences.iter();
+        all.map(|(name, silence)| GatewayStatus {
             name: name.clone(),
-            silent_ms: now_ms.saturating_sub(heard_ms),
+            silent_ms: silence.ms(now_ms),
         })
         .collect()
     }
 
-    pub(crate) fn lend(&mut self, (term, now_ms): (u64, u64), user: UserId, rate: Rate) -> Loan {
-        let gateways = self
-            .status(term, now_ms)
-            .iter()
-            .filter(|it| !it.is_down())
-            .count()
-            .max(1) as u32;
+    pub(crate) fn lend(&mut self, now_ms: u64, user: UserId, rate: Rate) -> Loan {
+        let gateways = self.status(now_ms).iter().filter(|it| !it.is_down()).count().max(1) as u32;
         let Rate::Limited { per_second, burst } = rate else {
             return Loan {
                 rate,
@@ -111,7 +129,7 @@ mod tests {
     fn a_user_gets_the_burst_and_then_the_rate_however_often_gateways_ask() {
         for every_ms in [1, 7, 15] {
             let mut gateways = Gateways::default();
-            let mut lend = |now_ms, user| gateways.lend((1, now_ms), UserId(user), Rate::default()).requests;
+            let mut lend = |now_ms, user| gateways.lend(now_ms, UserId(user), Rate::default()).requests;
             let flood: u32 = (0..=10_000)
                 .step_by(every_ms)
                 .map(|now_ms| lend(now_ms, 1) + lend(now_ms, 1))

@@ -1,16 +1,27 @@
 //! Answers gateways, and the administrators who manage their keys and limits.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use dfs_common::wire::gateway::{Credential, GATEWAY_HOLDER, GatewayAnswer, GatewayRequest, Identity, Proof};
+use dfs_common::wire::gateway::{
+    Credential, GATEWAY_DOWN_MS, GATEWAY_HOLDER, GatewayAnswer, GatewayRequest, GatewayStatus, Identity, Proof,
+};
 use dfs_common::wire::meta::MetaResponse;
-use dfs_common::{ErrorCode, Reason, Result};
+use dfs_common::{ErrorCode, HealthCode, Reason, Result};
+use dfs_namespace::command::{CommandKind, HealthCommand};
 use dfs_net::BoxFuture;
+use parking_lot::MutexGuard;
 
+use super::buckets::Gateways;
 use super::tokens;
+use crate::service::cluster::losses::FIRST_PROTOCOL;
 use crate::service::shared::{Applied, Shared};
 
 const NAME_MAX_BYTES: usize = 400;
+
+/// In Byzantine mode, the other servers come to the same command within this time.
+const RECORD_DEADLINE: Duration = Duration::from_secs(3);
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -39,21 +50,51 @@ pub(crate) fn answer(shared: &Arc<Shared>, request: GatewayRequest) -> BoxFuture
             GatewayRequest::Identify(credential) => GatewayAnswer::Identity(identify(shared, &credential)?),
             GatewayRequest::Borrow(user) => {
                 let rate = shared.state.rate_limits()?.of(&shared.state.enabled_user(user)?);
-                GatewayAnswer::Loan(shared.gateways.lock().lend((term, now_ms), user, rate))
+                GatewayAnswer::Loan(shared.gateways_in(term).lend(now_ms, user, rate))
             }
             GatewayRequest::Report(name) if name.len() > NAME_MAX_BYTES => return Err(ErrorCode::NameTooLong.into()),
             GatewayRequest::Report(name) => {
-                shared.gateways.lock().report(term, now_ms, name);
+                shared.gateways_in(term).report(now_ms, name);
                 GatewayAnswer::Noted
             }
             GatewayRequest::Leave(name) => {
-                shared.gateways.lock().leave(&name);
+                shared.gateways_in(term).leave(&name);
+                // This server may stop next, and its successor must not miss the gateway.
+                let _ = record(shared, term).await;
                 GatewayAnswer::Noted
             }
             GatewayRequest::S3Keys => GatewayAnswer::S3Keys(shared.blocking(Applied::s3_keys).await?),
             GatewayRequest::Limits => GatewayAnswer::Limits(shared.state.rate_limits()?),
         }))
     })
+}
+
+impl Shared {
+    pub(crate) fn gateways_in(&self, term: u64) -> MutexGuard<'_, Gateways> {
+        let recorded = || {
+            let running = self.state.known_gateways().unwrap_or_default().into_iter();
+            let findings = self.state.health().unwrap_or_default();
+            let down = findings.present().filter(|it| it.code == HealthCode::GatewayDown);
+            let down =
+                down.filter_map(|it| Some((it.subject.strip_prefix("gateway ")?.to_owned(), GATEWAY_DOWN_MS + 1)));
+            let all = running.map(|name| (name, 0)).chain(down);
+            all.map(|(name, silent_ms)| GatewayStatus { name, silent_ms }).collect()
+        };
+        let mut gateways = self.gateways.lock();
+        gateways.enter(term, self.now_ms(), recorded);
+        gateways
+    }
+}
+
+/// Records which gateways there are, so that the next leader misses one that dies with this one.
+pub(crate) async fn record(shared: &Shared, term: u64) -> Result<()> {
+    let known = shared.gateways_in(term).status(shared.now_ms());
+    let names: BTreeSet<String> = known.into_iter().map(|it| it.name).collect();
+    if names != shared.state.known_gateways()? && shared.state.protocol()? >= FIRST_PROTOCOL {
+        let command = CommandKind::Health(HealthCommand::Gateways(names));
+        shared.propose(command, RECORD_DEADLINE).await?;
+    }
+    Ok(())
 }
 
 fn identify(shared: &Shared, credential: &Credential) -> Result<Identity> {

@@ -6,8 +6,8 @@ use tracing::warn;
 
 use crate::service::shared::Shared;
 
-/// Earlier programs cannot read the finding's code.
-const FIRST_PROTOCOL: u32 = 37;
+/// Earlier programs cannot read the codes from `ChangesLost` on.
+pub(crate) const FIRST_PROTOCOL: u32 = 37;
 
 const SHOWN_MS: u64 = 60 * 60 * 1_000;
 const CLIENTS_MAX: usize = 100;
@@ -25,7 +25,7 @@ impl Reason for TooEarly {
 
 /// Checks that every server and program can read this code.
 pub(crate) fn check_known(shared: &Shared, code: HealthCode) -> Result<()> {
-    if code == HealthCode::ChangesLost && shared.state.protocol()? < FIRST_PROTOCOL {
+    if code >= HealthCode::ChangesLost && shared.state.protocol()? < FIRST_PROTOCOL {
         return Err(TooEarly(code).into());
     }
     Ok(())

@@ -6,7 +6,7 @@
 use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update};
 use dfs_common::wire::snapshots::Overdue;
-use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, MemberState, MetaId};
+use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, HealthCode, MemberState, MetaId};
 use dfs_consensus::ConsensusStatus;
 use dfs_metrics::{MetadataRequest, Reading, Readings};
 
@@ -85,7 +85,10 @@ pub(crate) fn error(answer: &MetaResponse) -> Option<&Error> {
 
 pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
     let engine = shared.consensus.status();
-    let leadership = engine.leadership;
+    let mut leadership = engine.leadership;
+    if leadership.is_self && !super::status::has_majority(shared) {
+        leadership.leader = None;
+    }
     let unapplied = engine
         .last_log_index
         .unwrap_or(0)
@@ -125,7 +128,8 @@ pub(crate) fn read(shared: &Shared, readings: &mut Readings) {
             readings.set(Reading::FeedLagSeconds, lag_seconds.unwrap_or(0).into());
         }
         read_protection(shared, readings);
-        let gateways = shared.gateways.lock().status(leadership.term, shared.now_ms());
+        read_health(shared, readings);
+        let gateways = shared.gateways_in(leadership.term).status(shared.now_ms());
         readings.set(Reading::Gateways, gateways.len() as f64);
         readings.set(
             Reading::GatewaysDown,
@@ -212,6 +216,16 @@ fn read_key_service(shared: &Shared, term: u64, readings: &mut Readings) {
     if let Some(lost) = &leader.lost {
         readings.set(Reading::FilesWithoutKey, lost.values().flatten().sum::<u64>() as f64);
     }
+}
+
+fn read_health(shared: &Shared, readings: &mut Readings) {
+    let Some(findings) = &*shared.findings.lock() else {
+        return;
+    };
+    let count = |code| findings.iter().filter(|it| it.code == code).count() as f64;
+    readings.set(Reading::Health, f64::from(dfs_health::Health::of(findings) as u8));
+    readings.set(Reading::MachinesDown, count(HealthCode::MachineDown));
+    readings.set(Reading::MachinesEssential, count(HealthCode::MachineEssential));
 }
 
 fn read_protection(shared: &Shared, readings: &mut Readings) {

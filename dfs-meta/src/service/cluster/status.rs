@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use dfs_common::wire::feed::{FeedName, FeedStatus};
 use dfs_common::wire::meta::{
     ClusterStatus, KEEPERS_MAX, Keeper, MetaResponse, MetaStatus, OLD_ADDRESSES_MAX, OldAddress, PANICKED_MAX,
     Panicked, SessionStatus, ShortTrail, WRONG_CLOCKS_MAX, WrongClock,
 };
-use dfs_common::{InodeId, MetaId, NodeName, Result, Role, RoutingTable, SessionId};
+use dfs_common::wire::snapshots::Overdue;
+use dfs_common::{HealthCode, InodeId, MetaId, NodeName, Problem, Result, Role, RoutingTable, SessionId};
 use dfs_net::BoxFuture;
 
 use crate::service::access::key_reports::KeyStatus;
 use crate::service::ask::Ask;
 use crate::service::leader::{Configured, SoftStatus};
-use crate::service::shared::Shared;
+use crate::service::shared::{Shared, not_leader};
 use dfs_consensus::SelfReport;
 use dfs_consensus::clocks::is_near;
 
@@ -208,9 +210,45 @@ fn is_alive(shared: &Shared, engine: &dfs_consensus::ConsensusStatus, id: MetaId
         && takes_part.unwrap_or(shared.byzantine.is_none())
 }
 
-pub(crate) fn answer(shared: &Arc<Shared>) -> BoxFuture<'_, Result<MetaResponse>> {
+/// A leader that has lost its majority keeps its title, and can record no failure any more.
+pub(crate) fn has_majority(shared: &Shared) -> bool {
+    if shared.byzantine.is_none() {
+        return shared
+            .consensus
+            .confirmed_within(Duration::from_millis(ALIVE_WITHIN_MS));
+    }
+    let answers = shared.consensus.status().answered_ms_ago;
+    let others = answers
+        .iter()
+        .filter(|&(&id, &ms)| id != shared.me && ms < ALIVE_WITHIN_MS);
+    others.count() + 1 >= dfs_common::wire::byzantine::QUORUM
+}
+
+/// A storage node's credentials serve to ask for health, but not to learn the names of files.
+fn hide_paths(status: &mut ClusterStatus) {
+    for problem in status
+        .unconfirmed
+        .iter_mut()
+        .filter(|it| it.code == HealthCode::ChangesLost)
+    {
+        problem.detail = format!("{} has lost a change that it had acknowledged", problem.subject);
+    }
+    for overdue in &mut status.overdue {
+        if let Overdue::Backup { key, .. } = overdue {
+            (key.path, key.url) = ("a directory".to_owned(), "its repository".to_owned());
+        }
+    }
+}
+
+pub(crate) fn answer(shared: &Arc<Shared>, asker: NodeName) -> BoxFuture<'_, Result<MetaResponse>> {
     Box::pin(async move {
-        let status = of_cluster(shared).await?;
+        if !has_majority(shared) {
+            return Err(not_leader());
+        }
+        let mut status = of_cluster(shared).await?;
+        if asker.role == Role::Storage {
+            hide_paths(&mut status);
+        }
         Ok(MetaResponse::Status(Box::new(status)))
     })
 }
@@ -299,15 +337,24 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         banned: shared.state.bans()?,
         outvoted: super::chains::outvoted_lately(shared),
         muted: recorded.muted(shared.clock.command_time()),
-        gateways: shared.gateways.lock().status(engine.leadership.term, shared.now_ms()),
+        gateways: shared.gateways_in(engine.leadership.term).status(shared.now_ms()),
     };
     status.locked_out = locked_out(shared, &status);
     status.unconfirmed = dfs_health::unconfirmed(&status, recorded.present(), soft.led_ms);
-    // A status cannot get another field, and these too are only what mounts have last reported.
-    if super::losses::check_known(shared, dfs_common::HealthCode::ChangesLost).is_ok() {
-        status.unconfirmed.splice(..0, super::losses::recent(shared));
-    }
+    status.unconfirmed.splice(..0, without_field(shared)?);
     Ok(status)
+}
+
+/// A status cannot get another field, so these travel among the unconfirmed problems.
+fn without_field(shared: &Shared) -> Result<Vec<Problem>> {
+    let mut all = super::losses::recent(shared);
+    all.extend(shared.state.conversions()?.is_frozen.then(|| Problem {
+        code: HealthCode::MetaFrozen,
+        subject: String::new(),
+        detail: "the metadata is frozen for a conversion, so nothing can be changed".to_owned(),
+    }));
+    all.retain(|it| super::losses::check_known(shared, it.code).is_ok());
+    Ok(all)
 }
 
 /// Servers that seem to be down, and whose connections this one refuses.

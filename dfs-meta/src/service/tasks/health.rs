@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::Result;
+use dfs_common::{HealthCode, Result};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::Task;
+use crate::service::access::gateways;
 use crate::service::chore::Chore;
-use crate::service::cluster::status;
+use crate::service::cluster::{losses, status};
 use crate::service::shared::Shared;
 use dfs_namespace::command::{CommandKind, HealthCommand};
 
@@ -32,9 +33,11 @@ impl Task for WatchHealth {
                 let leadership = *shared.consensus.leadership().borrow();
                 let term = leadership.is_self.then_some(leadership.term);
                 // A new leader has not heard from everybody yet.
-                if term.is_some()
-                    && term == known_term
-                    && let Err(e) = once(&shared).await
+                if term != known_term {
+                    *shared.findings.lock() = None;
+                } else if let Some(term) = term
+                    && status::has_majority(&shared)
+                    && let Err(e) = once(&shared, term).await
                 {
                     warn!(error = %e, "the history of findings has a gap");
                 }
@@ -45,18 +48,21 @@ impl Task for WatchHealth {
     }
 }
 
-async fn once(shared: &Arc<Shared>) -> Result<()> {
+async fn once(shared: &Arc<Shared>, term: u64) -> Result<()> {
     let problems = problems(shared).await?;
     if shared.state.health()?.differs_from(&problems) {
         shared.suggest(|| Chore::Findings(problems.clone()));
         let command = CommandKind::Health(HealthCommand::Observed(problems));
         shared.propose(command, PROPOSE_DEADLINE).await?;
     }
-    Ok(())
+    gateways::record(shared, term).await
 }
 
 pub(super) async fn problems(shared: &Arc<Shared>) -> Result<Vec<dfs_common::Problem>> {
-    Ok(dfs_health::problems(&dfs_health::findings(
-        &status::of_cluster(shared).await?,
-    )))
+    let findings = dfs_health::findings(&status::of_cluster(shared).await?);
+    let mut problems = dfs_health::problems(&findings);
+    // A frozen group records nothing.
+    problems.retain(|it| it.code != HealthCode::MetaFrozen && losses::check_known(shared, it.code).is_ok());
+    *shared.findings.lock() = Some(findings);
+    Ok(problems)
 }

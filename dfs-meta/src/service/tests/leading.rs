@@ -151,14 +151,14 @@ async fn a_leader_without_quorum_grants_nothing_and_a_deposed_one_redirects() {
     }
     .once();
     assert_eq!(world.call(CLIENT, open).await, elsewhere);
-    let wrong = world.call(StorageId(1).into(), MetaRequest::Status).await;
+    let wrong = world.call(StorageId(1).into(), MetaRequest::Sessions).await;
     assert_eq!(wrong, elsewhere, "the leader refuses it, and records that");
     world.engine.leadership.send_replace(Leadership {
         leader: Some(MetaId(1)),
         term: 3,
         is_self: true,
     });
-    let wrong = world.call(StorageId(1).into(), MetaRequest::Status).await;
+    let wrong = world.call(StorageId(1).into(), MetaRequest::Sessions).await;
     assert!(matches!(wrong, MetaResponse::Failed(error) if error.code == ErrorCode::Unauthorized));
     world.stop().await;
 }
