@@ -134,6 +134,12 @@ pub fn check_format(format: Format<'_>, path: &Path) -> Result<(), FormatError> 
     serde_json::from_slice(&bytes).map_or(Ok(()), |found: NodeFile| format.accepts(found.mark))
 }
 
+/// The cluster and the server that a data directory belongs to.
+pub fn owner(path: &Path) -> Option<(String, NodeName)> {
+    let found: NodeFile = serde_json::from_slice(&read_small(&path.join(NODE_FILE)).ok()?).ok()?;
+    Some((found.cluster, found.node.parse().ok()?))
+}
+
 fn lock(file: &Path) -> Result<File, Unusable> {
     let mut lock = OpenOptions::new()
         .read(true)

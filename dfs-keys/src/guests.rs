@@ -20,7 +20,7 @@ use crate::vault::Ticket;
 impl KeyService {
     pub(crate) async fn answer_guest(&self, from: IpAddr, request: GuestRequest) -> GuestResponse {
         // A machine may have to ask for a while, as servers move and elect during its join.
-        let is_invited = matches!(&request, GuestRequest::JoinMachine(it) if self.has_ticket(&it.secret));
+        let is_invited = matches!(&request, GuestRequest::JoinMachine(it) | GuestRequest::JoinWithStores(it, _) if self.has_ticket(&it.secret));
         if !self.leads() && is_invited {
             return GuestResponse::Elsewhere(self.reporter.addresses().1);
         } else if !self.leads() {
@@ -31,7 +31,9 @@ impl KeyService {
             return GuestResponse::Failed(refusal.into());
         }
         let what = match &request {
-            GuestRequest::Join { .. } | GuestRequest::JoinMachine(_) => "a join".to_owned(),
+            GuestRequest::Join { .. } | GuestRequest::JoinMachine(_) | GuestRequest::JoinWithStores(..) => {
+                "a join".to_owned()
+            }
             GuestRequest::LogIn { user, .. } => format!("a log-in as {user}"),
             _ => "a log-in by the provider".to_owned(),
         };
@@ -64,7 +66,8 @@ impl KeyService {
                 self.log_in((name, Some(user)), key, format!("by passphrase, from {from}"))
                     .await
             }
-            GuestRequest::JoinMachine(application) => self.join_machine(*application).await,
+            GuestRequest::JoinMachine(application) => self.join_machine(*application, &[]).await,
+            GuestRequest::JoinWithStores(application, stores) => self.join_machine(*application, &stores).await,
             GuestRequest::BeginAtProvider => {
                 let begun = self
                     .logins

@@ -7,24 +7,23 @@ use std::net::SocketAddr;
 
 use dfs_common::wire::keys::{KeyResponse, KeyServerAnswer, KeyServerRequest};
 use dfs_common::wire::machines::{
-    Candidate, Census, DISKS_MAX, KeyFile, MachineAdmission, MachineApplication, MachineInvitation, SEATS_MAX, Seat,
+    Candidate, Census, DISKS_MAX, FoundStore, KeyFile, MachineAdmission, MachineApplication, MachineInvitation,
+    SEATS_MAX, Seat,
 };
 use dfs_common::wire::members::{Confidential, GuestResponse, Invitation, MemberEvent};
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{CertificateIssue, Error, ErrorCode, MetaPlace, NodeName, Reason, Result, Role, Timestamp};
 use dfs_crypto::envelope::seal_file;
 use dfs_crypto::term::{Renewal, Term};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::error::KeyError;
-use crate::machine_ticket::{MachineTicket, Taken};
+use crate::join_tokens::revoke_rivals;
+use crate::machine_ticket::{MachineTicket, REVOKED, Taken};
 use crate::members::{TOKEN_MAX_S, name_for};
 use crate::service::KeyService;
 use crate::updates::Requester;
 use crate::vault::{Change, Vault};
-
-/// For so long after its end, a token is still known, and a join can be repeated.
-const KEPT_NS: i64 = 7 * 24 * 60 * 60 * 1_000_000_000;
 
 /// For so long, a machine that has begun its join keeps others from the servers that it was given.
 const RESERVED_NS: i64 = 60 * 1_000_000_000;
@@ -53,6 +52,12 @@ enum Refusal {
         "{0} must run before another server of its group is replaced; if its machine has not finished its join, repeat that"
     )]
     Awaits(NodeName),
+    #[error("the servers of {0} have changed since this token was made; see dfs machine list, and get a new token")]
+    Outdated(String),
+    #[error(
+        "a disk has the store of {0}, and this token is not for that node. To use the store again, get a token of dfs machine replace for its machine. If the node is gone from dfs status, or of another cluster, move the directory {0} off the disk"
+    )]
+    ForeignStore(NodeName),
     #[error("the join has begun, and is not complete: {0}")]
     Interrupted(String),
 }
@@ -115,6 +120,21 @@ impl MachineTicket {
     }
 }
 
+/// Checks that the machine to be replaced still has the servers that the token's maker saw.
+fn check_premise(seat: &Seat, census: &Census) -> Result<()> {
+    let Some(machine) = &seat.replaces else { return Ok(()) };
+    let is_named =
+        |server: &NodeName| seat.servers.contains(server) || seat.retires.iter().any(|&it| *server == it.into());
+    let mut placed = census
+        .servers
+        .iter()
+        .filter_map(|(server, it)| Some((server, it.machine.as_ref()?)));
+    if placed.all(|(server, on)| (on == machine) == is_named(server)) {
+        return Ok(());
+    }
+    Err(Refusal::Outdated(machine.clone()).into())
+}
+
 /// The latest join that was given this server, with the issue of its certificate.
 fn promise(vault: &Vault, server: NodeName) -> Option<(CertificateIssue, Timestamp)> {
     let joins = vault.machine_tickets.values().flat_map(|ticket| &ticket.taken);
@@ -144,7 +164,7 @@ fn pending(vault: &Vault, server: NodeName, census: &Census) -> Option<Timestamp
 /// The names that a machine gets beside those of its seat.
 fn new_names(
     vault: &Vault,
-    (seat, candidate): (&Seat, &Candidate),
+    (seat, candidate, stores): (&Seat, &Candidate, &[FoundStore]),
     census: &Census,
     hash: [u8; 32],
 ) -> Result<Vec<NodeName>> {
@@ -156,7 +176,10 @@ fn new_names(
     let first = known.max().unwrap_or(0).max(census.last_node) + 1;
     let mut names: Vec<_> = (first..)
         .zip(&candidate.storage_ports)
-        .map(|(number, _)| NodeName::new(Role::Storage, number))
+        .map(|(number, &port)| match stores.iter().find(|it| it.port == port) {
+            Some(store) => store.node.into(),
+            None => NodeName::new(Role::Storage, number),
+        })
         .collect();
     // It has the authority's key anyway, and the cluster must outlast its first machine.
     if seat.servers.iter().any(|server| server.role == Role::Keys) {
@@ -221,8 +244,8 @@ impl KeyService {
             let old = vault
                 .machine_tickets
                 .iter()
-                .filter(|(_, it)| it.until.nanos.saturating_add(KEPT_NS) < now);
-            let changes = old.map(|(&hash, _)| Change::MachineTicket(hash, None));
+                .filter(|(_, it)| it.is_old(Timestamp::from_nanos(now)));
+            let changes = old.map(|(&hash, it)| Change::MachineTicket(hash, it.archived()));
             Ok((
                 changes
                     .chain([Change::MachineTicket(hash, Some(ticket.clone()))])
@@ -241,7 +264,7 @@ impl KeyService {
     }
 
     /// The candidate's seat, and the names that it has got with it.
-    async fn take_seat(&self, hash: [u8; 32], candidate: &Candidate) -> Result<(Seat, Taken)> {
+    async fn take_seat(&self, hash: [u8; 32], candidate: &Candidate, stores: &[FoundStore]) -> Result<(Seat, Taken)> {
         loop {
             let mut vault = self.current().await?.as_ref().clone();
             let mut ticket = vault
@@ -260,12 +283,17 @@ impl KeyService {
                 .get(ticket.taken.len())
                 .ok_or(KeyError::BadToken("has been used"))?
                 .clone();
-            if ticket.until <= self.now() {
+            if ticket.until == REVOKED {
+                return Err(
+                    KeyError::BadToken("is revoked, or another machine has taken the place that it was for").into(),
+                );
+            } else if ticket.until <= self.now() {
                 return Err(KeyError::BadToken("has expired").into());
             } else if self.metadata.issue(ticket.by.0).await.map_err(interrupted)? != ticket.by.1 {
                 return Err(KeyError::BadToken("is revoked").into());
             }
             let census = self.census().await.map_err(interrupted)?;
+            check_premise(&seat, &census)?;
             if seat.spreads_groups {
                 seat.servers.extend(census.crowded(&candidate.name));
             }
@@ -279,6 +307,8 @@ impl KeyService {
                 return Err(Refusal::Awaits(reserved).into());
             }
             check_turn(&vault, &seat.servers, &census)?;
+            let mut changes = revoke_rivals(&vault, (hash, &seat), self.now());
+            self.keep_stores(&mut seat, stores, &census)?;
             ticket.seats[ticket.taken.len()] = seat.clone();
             // Above that of a join which was given up, so that it cannot be finished later.
             let next_issue = |&server: &NodeName| {
@@ -286,10 +316,11 @@ impl KeyService {
                 Some((server, census.servers.get(&server)?.issue.max(promised).next()))
             };
             let mut members: Vec<_> = seat.servers.iter().filter_map(next_issue).collect();
-            let names = new_names(&vault, (&seat, candidate), &census, hash)?;
-            let mut changes = Vec::new();
+            let names = new_names(&vault, (&seat, candidate, stores), &census, hash)?;
             for name in names {
-                members.push((name, self.metadata.issue(name).await.map_err(interrupted)?));
+                let issue = self.metadata.issue(name).await.map_err(interrupted)?;
+                let has_predecessor = census.servers.contains_key(&name);
+                members.push((name, if has_predecessor { issue.next() } else { issue }));
                 changes.push(Change::Member(name, vault.members.entry(name).or_default().clone()));
             }
             ticket.taken.push(Taken {
@@ -302,9 +333,43 @@ impl KeyService {
         }
     }
 
-    pub(crate) async fn join_machine(&self, application: MachineApplication) -> Result<GuestResponse> {
+    /// A node whose store comes with the new machine does not retire.
+    fn keep_stores(&self, seat: &mut Seat, stores: &[FoundStore], census: &Census) -> Result<()> {
+        for FoundStore { cluster, node, .. } in stores {
+            let is_known = *cluster == self.cluster.to_string() && census.servers.contains_key(&(*node).into());
+            if !(is_known && seat.retires.remove(node)) {
+                return Err(Refusal::ForeignStore((*node).into()).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Revokes what the replaced machine has, apart from the servers that retire or move.
+    async fn shut_out(&self, machine: &str, successor: &Taken) -> Result<()> {
+        for &(name, issue) in successor.members.iter().filter(|(name, _)| name.role == Role::Storage) {
+            if let Some(before) = issue.0.checked_sub(1).map(CertificateIssue) {
+                self.metadata.ask(KeyServerRequest::Revoke(name, before)).await?;
+            }
+        }
+        match self.dismiss(None, machine, successor.at).await {
+            Err(error) if error.code == ErrorCode::BadMessage => {
+                warn!(
+                    machine,
+                    "a metadata server of the release before leaves this machine's certificates valid"
+                );
+                Ok(())
+            }
+            dismissed => dismissed.map(drop),
+        }
+    }
+
+    pub(crate) async fn join_machine(
+        &self,
+        application: MachineApplication,
+        stores: &[FoundStore],
+    ) -> Result<GuestResponse> {
         let (seat, taken) = self
-            .take_seat(hash(&application.secret), &application.candidate)
+            .take_seat(hash(&application.secret), &application.candidate, stores)
             .await?;
         // Days may have passed since the first attempt.
         let (vault, census) = (self.known(), self.census().await.map_err(interrupted)?);
@@ -331,6 +396,9 @@ impl KeyService {
         let (first, _) = *taken.members.first().ok_or(Refusal::NoRole)?;
         let how = format!("machine {} at {}", candidate.name, candidate.address);
         self.record((first, UpdateId::fresh()), MemberEvent::Join(how)).await?;
+        if let Some(machine) = &seat.replaces {
+            self.shut_out(machine, taken).await?;
+        }
         if !seat.retires.is_empty() {
             self.metadata
                 .ask(KeyServerRequest::Retire(seat.retires.clone()))

@@ -19,6 +19,7 @@ mod attempts;
 pub mod backup;
 mod error;
 mod guests;
+mod join_tokens;
 mod joins;
 mod logins;
 mod lost;

@@ -76,7 +76,7 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::SignToken(_) => (&[Role::Client, Role::Admin], "have a token signed"),
         KeyRequest::Status => (&[Role::Admin, Role::Keys], "see the state of the keys"),
         KeyRequest::Store { .. } => (&[Role::Admin, Role::Keys], "provide a master key"),
-        KeyRequest::Update(_) => (&[Role::Admin], "admit members or change keys"),
+        KeyRequest::Update(_) | KeyRequest::JoinTokens => (&[Role::Admin], "admit members or change keys"),
         KeyRequest::Backup { .. } | KeyRequest::Backups(_) => (&[Role::Admin], "back up the keys"),
         KeyRequest::Renew(_) => return Ok(()),
         KeyRequest::S3Secret(_) if UserId::of(peer).is_some() => (&[], "have the secret of an S3 key"),
@@ -133,6 +133,7 @@ impl KeyService {
         match request {
             KeyRequest::Update(update) => Box::pin(self.update(identity, update)).await,
             KeyRequest::Backup { id, lock, offset } => self.backup_piece((identity.name, id), lock, offset).await,
+            KeyRequest::JoinTokens => self.join_tokens().await,
             KeyRequest::Backups(volume) => self.known_backups(volume).await,
             _ => Err(KeyError::Unexpected.into()),
         }

@@ -98,10 +98,22 @@ pub(crate) enum MachineVerb {
     },
     /// Print a token with which a new machine takes over all roles of this one, dead or alive
     Replace {
-        /// Name of the machine; or of a server whose machine never finished its join
+        /// Name of the machine; or of a metadata or key server, to move only that
         name: String,
+        /// Do not ask, although servers that work will be stopped
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         token: JoinTokenArgs,
+    },
+    /// List the join tokens that can still be used, also those of hosts and storage nodes
+    Tokens(ShowArgs),
+    /// Revoke a join token
+    Revoke {
+        /// The token, or its id in dfs machine tokens
+        token: String,
+        #[command(flatten)]
+        cluster: ClusterArgs,
     },
     /// Move all data of machines to others
     Drain(EmptyingArgs),
@@ -112,7 +124,7 @@ pub(crate) enum MachineVerb {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
-    /// Drain machines, then revoke the certificates of their storage nodes and forget them
+    /// Drain machines, revoke their certificates and forget them
     Remove(EmptyingArgs),
     /// Keep the place of machines while they are down: no data is copied to others
     Maintenance {
@@ -131,7 +143,7 @@ pub(crate) enum MachineVerb {
         #[command(flatten)]
         show: ShowArgs,
     },
-    /// Start the servers of this machine
+    /// Start the servers of this machine; it finds disks that have other mount points now
     Start(LocalArgs),
     /// Stop the servers of this machine
     Stop(LocalArgs),

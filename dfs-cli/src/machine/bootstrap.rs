@@ -51,6 +51,13 @@ pub(crate) fn bootstrap(arguments: &BootstrapArgs) -> Outcome {
     // No server starts before that file exists, so until then there is nothing to keep.
     if !file.exists() {
         let setup = Setup::new(&arguments.machine, &home, SocketAddr::from(ANYWHERE), attempt)?;
+        if let Some(store) = setup.stores.first() {
+            return Err(Failure::usage(format!(
+                "a disk has the store of storage-{} of cluster {}; name another --disk. To bring this machine back \
+                 into that cluster, see: dfs machine replace --help",
+                store.node, store.cluster
+            )));
+        }
         let members = members(&setup, arguments)?;
         files::replace(&unfinished, "")?;
         let mut cluster = init::create_members(&home.directory, &members, &|cluster, name, at| {
@@ -79,6 +86,14 @@ pub(crate) fn bootstrap(arguments: &BootstrapArgs) -> Outcome {
             }
         }
     })?;
+    if let Some(name) = home.servers()?.into_iter().find_map(|(_, node)| node.machine) {
+        block_on(async {
+            let client = loaded.connect_admin().await?;
+            client.note_founder(name).await?;
+            client.close().await;
+            Ok(())
+        })?;
+    }
     output::line(&token);
     output::complain(&format!(
         "within a day, {} more machines can join with that token. On each: dfs join TOKEN --disk DIR",

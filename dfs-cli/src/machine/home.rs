@@ -26,7 +26,7 @@ const ACCOUNT: &str = "dfs";
 #[derive(Debug)]
 pub(super) struct Home {
     pub(super) directory: PathBuf,
-    servers: PathBuf,
+    pub(super) servers: PathBuf,
     /// The account of the servers. `None`: they are not those of the package, and run as this user.
     pub(super) account: Option<User>,
     /// Keeps two commands from setting up the machine at once.

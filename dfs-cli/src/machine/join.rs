@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dfs_common::Role;
@@ -16,8 +16,8 @@ use dfs_crypto::certificate::{Applicant, Fingerprint, read_certificate};
 use dfs_crypto::{Credentials, Recipient, envelope};
 
 use super::home::Home;
-use super::services;
 use super::setup::{Attempt, Setup};
+use super::{departed, services};
 use crate::args::JoinArgs;
 use crate::config::{self, ADMIN_CREDENTIALS};
 use crate::failure::{Code, Failure, Outcome};
@@ -43,15 +43,35 @@ pub(crate) fn join(entrance: &Entrance, secret: Confidential, arguments: &JoinAr
         .join("joins")
         .join(&blake3::hash(secret.0.as_bytes()).to_hex()[..16]);
     if pending.join(INSTALLED).exists() {
-        output::complain(
-            "this machine has joined with that token already; for more disks, get another: dfs machine add",
-        );
+        let said = "this machine has joined with that token already; for more disks, get another: dfs machine add";
+        forget_keys(&pending)?;
+        departed::start_the_rest(&home)?;
+        let servers = home.servers()?;
+        let is_used = |disk: &Path| {
+            servers
+                .iter()
+                .any(|(_, node)| node.data.parent() == disk.canonicalize().ok().as_deref())
+        };
+        if let Some(disk) = arguments.machine.disks.iter().find(|disk| !is_used(disk)) {
+            return Err(Failure::usage(format!("{} is not added: {said}", disk.display())));
+        }
+        output::complain(said);
     } else {
         apply(&home, entrance, secret, arguments, &pending)?;
+        forget_keys(&pending)?;
+        services::start(&home)?;
     }
-    services::start(&home)?;
     block_on(services::wait_for_servers(&home))?;
     Ok(Code::Ok)
+}
+
+fn key_file(pending: &Path, role: Role) -> PathBuf {
+    pending.join(format!("{role}.pem"))
+}
+
+fn forget_keys(pending: &Path) -> std::io::Result<()> {
+    let files = ROLES.into_iter().map(|role| key_file(pending, role));
+    files.filter(|file| file.exists()).try_for_each(fs::remove_file)
 }
 
 fn check_cluster(home: &Home, entrance: &Entrance) -> Outcome<()> {
@@ -82,12 +102,12 @@ fn apply(home: &Home, entrance: &Entrance, secret: Confidential, arguments: &Joi
         .into_values()
         .next()
         .context("the token names no server")?;
+    let verdict = departed::clear_away(home)?;
     let setup = Setup::new(&arguments.machine, home, toward, attempt)?;
     init::make_private(pending)?;
-    let key_file = |role: Role| pending.join(format!("{role}.pem"));
     let (mut applicants, mut keys) = (BTreeMap::new(), BTreeMap::new());
     for role in ROLES {
-        let applicant = Applicant::kept_at(&key_file(role))?;
+        let applicant = Applicant::kept_at(&key_file(pending, role))?;
         keys.insert(role, applicant.key()?);
         applicants.insert(role, applicant);
     }
@@ -100,11 +120,15 @@ fn apply(home: &Home, entrance: &Entrance, secret: Confidential, arguments: &Joi
         keys_port: setup.port(Role::Keys),
         storage_ports: setup.disks.keys().copied().collect(),
     };
-    let request = GuestRequest::JoinMachine(Box::new(MachineApplication {
+    let application = Box::new(MachineApplication {
         secret,
         candidate,
         to: recipient.public_key(),
-    }));
+    });
+    let request = match &setup.stores[..] {
+        [] => GuestRequest::JoinMachine(application),
+        stores => GuestRequest::JoinWithStores(application, stores.to_vec()),
+    };
     let GuestResponse::MachineAdmitted(admission) = block_on(entrance.ask(&request))? else {
         return Err(Failure::new("the key server has given an unexpected answer"));
     };
@@ -115,10 +139,14 @@ fn apply(home: &Home, entrance: &Entrance, secret: Confidential, arguments: &Joi
         recipient,
     };
     let installed = files::replace(&pending.join(ADMITTED), "")
+        .and_then(|()| {
+            verdict
+                .revise(home, &admission.servers)
+                .map_err(|failure| failure.error)
+        })
         .and_then(|()| installer.install(&applicants))
         .and_then(|()| files::replace(&pending.join(INSTALLED), ""));
     installed.context("the join is not complete; remove the cause and repeat the command")?;
-    ROLES.into_iter().try_for_each(|role| fs::remove_file(key_file(role)))?;
     Ok(())
 }
 
@@ -167,15 +195,8 @@ impl Installer<'_> {
         let (directory, file) = (self.home.of(name), self.home.file_of(name));
         let secrets = directory.join("credentials");
         // This machine had the place before. What it knew then must not vote again.
-        if let Some(before) = Credentials::load(&secrets)
-            .ok()
-            .filter(|it| it.issue() != credentials.issue())
-        {
-            services::stop_one(self.home, name)?;
-            fs::rename(
-                &directory,
-                directory.with_extension(format!("replaced-{}", before.issue())),
-            )?;
+        if Credentials::load(&secrets).is_ok_and(|it| it.issue() != credentials.issue()) {
+            departed::put_aside(self.home, name)?;
         } else if file.exists() {
             return Ok(());
         }

@@ -79,6 +79,17 @@ pub(super) async fn empty(goal: Goal, arguments: &EmptyingArgs) -> Outcome {
     }
     let nodes = nodes_among(&known, &servers);
     check_rest(&known, &nodes, arguments)?;
+    // First, because a machine that is forgotten cannot be named again.
+    if goal == Goal::Removed && !known.key_addresses.is_empty() {
+        dismiss(
+            &client,
+            servers
+                .iter()
+                .filter_map(|&it| status::machine_of(&known, it))
+                .collect(),
+        )
+        .await?;
+    }
     if goal == Goal::Drained || arguments.force {
         administer(&client, &nodes, NodeAction::Drain).await?;
     }
@@ -102,6 +113,18 @@ pub(super) async fn empty(goal: Goal, arguments: &EmptyingArgs) -> Outcome {
         }
     });
     Ok(Code::Ok)
+}
+
+/// Revokes the certificates that machines have from a time when they ran a key server.
+async fn dismiss(client: &AdminClient, machines: BTreeSet<String>) -> Outcome<()> {
+    for machine in machines {
+        match client.dismiss_machine(machine, crate::moment::now()).await {
+            // In the release before, no key server leaves a machine that stays.
+            Err(error) if error.code == dfs_common::ErrorCode::BadMessage => {}
+            dismissed => dismissed.map_err(Failure::plain)?,
+        }
+    }
+    Ok(())
 }
 
 async fn wait(client: &AdminClient, nodes: &BTreeSet<StorageId>, goal: Goal, names: &str) -> Outcome<()> {
@@ -145,7 +168,7 @@ fn check_rest(known: &ClusterStatus, leaving: &BTreeSet<StorageId>, arguments: &
         "fewer than three machines with disks would be left, and the loss of one could lose data; add one first (dfs \
          machine add), or accept that with --force"
     } else {
-        return Ok(());
+        return dfs_health::lack_of_room(known, leaving).map_or(Ok(()), |why| Err(Failure::new(why)));
     };
     Err(Failure::new(why))
 }

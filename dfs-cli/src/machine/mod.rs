@@ -1,6 +1,9 @@
 //! Whole machines: `dfs bootstrap`, `dfs join` with a machine's token, and `dfs machine`.
 
 mod bootstrap;
+mod consent;
+mod departed;
+mod disks;
 mod home;
 mod join;
 mod list;
@@ -10,7 +13,10 @@ mod services;
 mod setup;
 mod tokens;
 
+use std::io::IsTerminal;
+
 pub(crate) use self::bootstrap::bootstrap;
+use self::consent::Consent;
 use self::home::Home;
 pub(crate) use self::join::join;
 pub(crate) use self::restart::restart_in_turn;
@@ -33,7 +39,17 @@ pub(crate) fn run(verb: &MachineVerb) -> Outcome {
             };
             block_on(tokens::add(vec![seat; usize::from(*count)], token))
         }
-        MachineVerb::Replace { name, token } => block_on(tokens::replace(name, token)),
+        MachineVerb::Replace { name, yes, token } => {
+            // Scripts were never asked.
+            let consent = if *yes || !std::io::stdin().is_terminal() {
+                Consent::Given
+            } else {
+                Consent::Ask
+            };
+            block_on(tokens::replace(name, consent, token))
+        }
+        MachineVerb::Tokens(show) => block_on(tokens::list(show)),
+        MachineVerb::Revoke { token, cluster } => block_on(tokens::revoke(token, cluster)),
         MachineVerb::Drain(arguments) => block_on(manage::empty(manage::Goal::Drained, arguments)),
         MachineVerb::Remove(arguments) => block_on(manage::empty(manage::Goal::Removed, arguments)),
         MachineVerb::Undrain { which, cluster } => block_on(manage::change(manage::UNDRAIN, which, cluster)),
@@ -48,7 +64,7 @@ pub(crate) fn run(verb: &MachineVerb) -> Outcome {
         MachineVerb::OkToStop { which, show } => {
             block_on(stopping::check(|status| list::servers_in(status, &which.names), show))
         }
-        MachineVerb::Start(local) => services::start_again(&Home::existing(local.directory.as_deref())?),
+        MachineVerb::Start(local) => departed::start_the_rest(&Home::existing(local.directory.as_deref())?),
         MachineVerb::Stop(local) => services::stop(&Home::existing(local.directory.as_deref())?).map(|()| Code::Ok),
     }
 }

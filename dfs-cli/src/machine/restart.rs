@@ -25,11 +25,17 @@ pub(crate) fn restart_in_turn(directory: Option<&Path>, wait: Duration) -> Outco
         let pid = files::read_text(&node.data.join("LOCK"))
             .ok()
             .and_then(|text| text.parse().ok());
+        // Without it, a repeated command would take the stopped server for one that should not run.
+        let mark = home.of(name).with_extension("restarting");
         if pid.is_some_and(|pid| process::runs_another_program(pid) && process::has_open(pid, &node.data.join("LOCK")))
         {
             block_on(wait_for_turn(&home, name, wait))?;
+            files::replace(&mark, "")?;
             services::stop_one(&home, name)?;
+        }
+        if mark.exists() {
             services::start_one(&home, name, &node)?;
+            std::fs::remove_file(&mark)?;
             output::line(&format!("{name} is restarted"));
         }
     }

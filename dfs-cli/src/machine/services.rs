@@ -9,23 +9,17 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use dfs_client::members::Membership;
 use dfs_common::config::NodeSection;
 use dfs_common::{NodeName, RoutingTable};
 use rustix::process::Signal;
 
 use super::home::Home;
-use crate::failure::{Code, Failure, Outcome};
-use crate::server::moves;
+use crate::failure::{Failure, Outcome};
 use crate::system::daemon::{self, Log};
 use crate::system::process::Process;
-use crate::system::runtime::block_on;
 use crate::{config, files, output};
 
 const STOP_PATIENCE: Duration = Duration::from_mins(1);
-
-/// How long a start waits to learn whether the cluster still has a place for a server.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(3);
 
 fn unit(server: NodeName) -> String {
     format!("dfs@{server}.service")
@@ -49,7 +43,7 @@ pub(super) fn start(home: &Home) -> Outcome<()> {
     start_these(home, &home.servers()?)
 }
 
-fn start_these(home: &Home, servers: &[(NodeName, NodeSection)]) -> Outcome<()> {
+pub(super) fn start_these(home: &Home, servers: &[(NodeName, NodeSection)]) -> Outcome<()> {
     let (mut started, mut failed) = (Vec::new(), Vec::new());
     for (name, node) in servers {
         match start_one(home, *name, node) {
@@ -69,48 +63,6 @@ fn start_these(home: &Home, servers: &[(NodeName, NodeSection)]) -> Outcome<()> 
         return Ok(());
     }
     Err(Failure::new(failed.join("; ")))
-}
-
-/// As [`start`], without the servers that the cluster has replaced or removed meanwhile.
-pub(super) fn start_again(home: &Home) -> Outcome {
-    let (mut kept, mut ended, mut answers) = (Vec::new(), Vec::new(), true);
-    for (name, node) in home.servers()? {
-        // A stand-in runs once more to remove itself.
-        if answers && !node.stand_in {
-            let mut loaded = config::read(&home.file_of(name))?;
-            // A refusal counts at once only if it comes from all that are asked. So this leaves out
-            // the metadata servers that cannot run.
-            loaded.config.meta.retain(|server| {
-                let server = NodeName::new(dfs_common::Role::Meta, server.id);
-                server != name && !ended.contains(&server.to_string())
-            });
-            match block_on(async { Ok(tokio::time::timeout(ANSWER_PATIENCE, moves::follow_once(&mut loaded)).await) })?
-            {
-                Ok(Ok(Membership::Ended(_))) => {
-                    ended.push(name.to_string());
-                    continue;
-                }
-                answer => answers = matches!(answer, Ok(Ok(_))),
-            }
-        }
-        kept.push((name, node));
-    }
-    let started = start_these(home, &kept);
-    if ended.is_empty() {
-        return started.map(|()| Code::Ok);
-    }
-    if let Err(failure) = started {
-        output::complain(&failure.line());
-    }
-    // This may be a link, and removing a link erases nothing.
-    let nodes = home.directory.join("nodes");
-    Err(Failure::new(format!(
-        "the cluster has replaced or removed {}, which stay stopped. If another machine has taken over, stop this \
-         one's servers, and erase {}, {} and the disks: they still have keys",
-        ended.join(", "),
-        home.directory.display(),
-        nodes.canonicalize().unwrap_or(nodes).display()
-    )))
 }
 
 pub(super) fn start_one(home: &Home, name: NodeName, node: &NodeSection) -> Outcome<()> {
@@ -170,7 +122,19 @@ fn pid_file(home: &Home, name: NodeName) -> PathBuf {
 
 /// The server's process in the background. After a boot, another program may have the pid.
 fn running(home: &Home, name: NodeName) -> Option<Process> {
-    let process = Process::of(files::read_text(&pid_file(home, name)).ok()?.parse().ok()?)?;
+    // A command may have been killed before it noted the pid.
+    let lock = || {
+        Some(
+            home.of(name)
+                .join(config::node_as_written(&home.file_of(name))?.data)
+                .join("LOCK"),
+        )
+    };
+    named_in(home, name, &pid_file(home, name)).or_else(|| named_in(home, name, &lock()?))
+}
+
+fn named_in(home: &Home, name: NodeName, pid_file: &Path) -> Option<Process> {
+    let process = Process::of(files::read_text(pid_file).ok()?.parse().ok()?)?;
     let (line, file) = (
         fs::read(format!("/proc/{}/cmdline", process.pid)).ok()?,
         home.file_of(name),
@@ -213,16 +177,15 @@ fn warn_of_missing_rack(routing: &RoutingTable, own: &[NodeName]) {
 /// How long the command waits for its servers to take part.
 const HEARD_WITHIN: Duration = Duration::from_secs(30);
 
-/// Returns when the cluster sees this machine's servers, so that the next step can rely on them. A
-/// machine without an administrator's credentials cannot ask.
+/// Returns when the cluster sees this machine's servers, so that the next step can rely on them.
 pub(super) async fn wait_for_servers(home: &Home) -> Outcome<()> {
-    if !home.directory.join(config::ADMIN_CREDENTIALS).exists() {
+    let administers = home.directory.join(config::ADMIN_CREDENTIALS).exists();
+    let file = administers.then(|| home.directory.join(files::CLUSTER_FILE));
+    let Some(file) = file.or_else(|| config::storage_file(&home.directory)) else {
         return Ok(());
-    }
+    };
     let own: Vec<NodeName> = home.servers()?.into_iter().map(|(name, _)| name).collect();
-    let client = config::read(&home.directory.join(files::CLUSTER_FILE))?
-        .connect_admin()
-        .await?;
+    let client = config::read(&file)?.connect_admin().await?;
     let began = std::time::Instant::now();
     let missing = loop {
         let missing = match client.status().await {
@@ -233,6 +196,8 @@ pub(super) async fn wait_for_servers(home: &Home) -> Outcome<()> {
                 }
                 missing
             }
+            // The release before tells storage nodes nothing.
+            Err(error) if error.code == dfs_common::ErrorCode::Unauthorized && !administers => None,
             Err(_) => own.first(),
         };
         if missing.is_none() || began.elapsed() > HEARD_WITHIN {

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use dfs_common::config::{ClusterConfig, HostPort, NodeSection};
 use dfs_common::location::check_domain_name;
-use dfs_common::wire::machines::DISKS_MAX;
-use dfs_common::{NodeName, Role};
+use dfs_common::wire::machines::{DISKS_MAX, FoundStore};
+use dfs_common::{NodeName, Role, StorageId};
 
 use super::home::Home;
 use crate::args::MachineArgs;
@@ -22,7 +22,7 @@ use crate::{addresses, files, init, output};
 const DEFAULT_PORT: u16 = 7100;
 
 /// Between the first ports of two roles.
-const PORTS_A_ROLE: u16 = 100;
+pub(super) const PORTS_A_ROLE: u16 = 100;
 
 /// Whether a command has got as far as writing files before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +40,7 @@ pub(super) struct Setup {
     pub(super) address: HostPort,
     /// By the ports of their nodes. `None`: the store is in the node's own directory.
     pub(super) disks: BTreeMap<u16, Option<PathBuf>>,
+    pub(super) stores: Vec<FoundStore>,
 }
 
 impl Setup {
@@ -69,6 +70,7 @@ impl Setup {
             site: given(&arguments.site, |node| &node.site),
             address: own_address(host, arguments.port.unwrap_or(DEFAULT_PORT), toward)?,
             disks: BTreeMap::new(),
+            stores: Vec::new(),
         };
         let mut free = (setup.port(Role::Storage)..setup.port(Role::Keys))
             .filter(|&port| servers.iter().all(|(_, node)| node.listen.port() != port));
@@ -80,10 +82,11 @@ impl Setup {
                 Some((_, node)) if attempt == Attempt::Repeated => node.listen.port(),
                 Some((name, node)) => return Err(in_use(&node.data, *name)),
                 None => {
+                    let port = free.next().context("this machine has no port left for another disk")?;
                     if let Some(disk) = &disk {
-                        check_unused(disk, attempt)?;
+                        setup.stores.extend(store_on(disk, port)?);
                     }
-                    free.next().context("this machine has no port left for another disk")?
+                    port
                 }
             };
             setup.disks.insert(port, disk);
@@ -182,11 +185,7 @@ fn chosen_disks(arguments: &MachineArgs) -> Outcome<Vec<Option<PathBuf>>> {
         let disk = given.canonicalize().ok().filter(|disk| disk.is_dir());
         let disk =
             disk.ok_or_else(|| wrong("there is no such directory; give the disk a file system, and mount it there"))?;
-        // The path goes into a configuration and into a unit of systemd.
-        if disk
-            .to_str()
-            .is_none_or(|text| text.contains(|c: char| c.is_control() || ":\"\\".contains(c)))
-        {
+        if !super::disks::is_plain(&disk) {
             return Err(wrong(
                 "the path must be UTF-8, without colons, quotes, backslashes or control characters",
             ));
@@ -206,23 +205,28 @@ fn chosen_disks(arguments: &MachineArgs) -> Outcome<Vec<Option<PathBuf>>> {
     Ok(chosen)
 }
 
-/// Refuses a disk that has the store of an earlier node.
-fn check_unused(disk: &Path, attempt: Attempt) -> Outcome<()> {
+/// The store of an earlier node on a disk. The token decides whether it can be used.
+fn store_on(disk: &Path, port: u16) -> Outcome<Option<FoundStore>> {
+    let mut found = None;
     for entry in fs::read_dir(disk)?.flatten() {
-        if let Some(name) = entry
+        let name = entry
             .file_name()
             .to_str()
-            .and_then(|name| name.parse::<NodeName>().ok())
-            && (attempt == Attempt::First || !files::is_empty(&entry.path())?)
-        {
-            return Err(Failure::usage(format!(
-                "{} has the store of {name}; name another --disk. If that node's machine is replaced or removed, \
-                 rename the directory and repeat this, and delete it when dfs health is ok",
-                entry.path().display()
-            )));
+            .and_then(|name| name.parse::<NodeName>().ok());
+        let Some(name) = name.filter(|_| !files::is_empty(&entry.path()).unwrap_or(false)) else {
+            continue;
+        };
+        match (
+            dfs_disk::directory::owner(&entry.path()),
+            u32::try_from(name.number).map(StorageId),
+        ) {
+            (Some((cluster, owner)), Ok(node)) if owner == name && name == node.into() && found.is_none() => {
+                found = Some(FoundStore { port, cluster, node });
+            }
+            _ => return Err(in_use(&entry.path(), name)),
         }
     }
-    Ok(())
+    Ok(found)
 }
 
 fn in_use(data: &Path, name: NodeName) -> Failure {

@@ -142,7 +142,7 @@ impl Entrance {
                         errors.push(Error::from(ErrorCode::NotLeader).context(server));
                     }
                     Ok(GuestResponse::Failed(error)) => {
-                        if matches!(request, GuestRequest::JoinMachine(_)) {
+                        if matches!(request, GuestRequest::JoinMachine(_) | GuestRequest::JoinWithStores(..)) {
                             patience = JOIN_PATIENCE;
                         } else if error.code == ErrorCode::Timeout {
                             (patience, pause) = (PROVIDER_PATIENCE, PROVIDER_PAUSE);

@@ -11,8 +11,8 @@ use crate::files;
 pub(crate) fn prepare(node: &NodeSection) -> Outcome<()> {
     if node.data_must_exist && node.data.try_exists().is_ok_and(|exists| !exists) {
         return Err(Failure::new(format!(
-            "{} is missing, so the disk of {} is not mounted, and nothing is written in its place; mount it. For a new \
-             disk, create that directory on it",
+            "{} is missing, so the disk of {} is not mounted, and nothing is written in its place; mount it, and \
+             run: dfs machine start. For a new disk, create that directory on it",
             node.data.display(),
             node.name
         )));

@@ -130,6 +130,30 @@ impl AdminClient {
         self.update_keys(KeyUpdate::InviteMachines(invitation)).await.map(drop)
     }
 
+    #[doc(hidden)]
+    pub async fn join_tokens(&self) -> Result<Vec<dfs_common::wire::machines::JoinToken>> {
+        match self.ask_key_service(&KeyRequest::JoinTokens).await? {
+            KeyResponse::JoinTokens(all) => Ok(all),
+            _ => Err(mismatch("key server")),
+        }
+    }
+
+    #[doc(hidden)]
+    pub async fn revoke_join_token(&self, hash: [u8; 32]) -> Result<()> {
+        self.update_keys(KeyUpdate::RevokeJoinToken(hash)).await.map(drop)
+    }
+
+    #[doc(hidden)]
+    pub async fn note_founder(&self, machine: String) -> Result<()> {
+        self.update_keys(KeyUpdate::NoteFounder(machine)).await.map(drop)
+    }
+
+    /// Revokes the certificates of administrator and host that a machine has got before this time.
+    #[doc(hidden)]
+    pub async fn dismiss_machine(&self, machine: String, before: dfs_common::Timestamp) -> Result<()> {
+        self.update_keys(KeyUpdate::Dismiss(machine, before)).await.map(drop)
+    }
+
     pub async fn set_login(&self, user: UserId, name: PrincipalName, change: LoginChange) -> Result<()> {
         let request = KeyUpdate::SetLogin { user, name, change };
         self.update_keys(request).await.map(drop)

@@ -117,6 +117,8 @@ pub enum KeyRequest {
     Observe(super::observe::Question),
     /// The secret of an S3 key, for hosts and administrators. Every server answers.
     S3Secret(TokenId),
+    /// The join tokens that can still be used. From protocol 37 on.
+    JoinTokens,
 }
 
 /// A change that an administrator asks the key service for.
@@ -146,6 +148,12 @@ pub enum KeyUpdate {
     /// `None` ends the automatic backups.
     AutomateBackups(Option<BackupPlan>),
     InviteMachines(MachineInvitation),
+    /// By the hash of its secret. From protocol 37 on, like the next two.
+    RevokeJoinToken([u8; 32]),
+    /// The machine with this name has `admin-1` and `client-1`.
+    NoteFounder(String),
+    /// Revokes the certificates of administrator and host that a machine has got before this time.
+    Dismiss(String, crate::Timestamp),
 }
 
 impl KeyUpdate {
@@ -185,6 +193,7 @@ pub enum KeyResponse {
     Backup(Vec<u8>),
     Backups(KnownBackups),
     S3Secret(super::members::Confidential),
+    JoinTokens(Vec<super::machines::JoinToken>),
 }
 
 /// The KEKs of one volume.
@@ -311,6 +320,8 @@ pub enum KeyServerRequest {
     Retire(BTreeSet<StorageId>),
     /// `meta.key`, sealed for a machine that becomes a metadata server.
     MetaKey(PublicKey),
+    /// Revokes certificates of this issue, unless that is done. From protocol 37 on.
+    Revoke(NodeName, crate::CertificateIssue),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -27,6 +27,25 @@ pub struct MachineInvitation {
     pub seats: Vec<Seat>,
 }
 
+/// A join token that can still be used.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinToken {
+    pub hash: [u8; 32],
+    pub by: NodeName,
+    pub until: crate::Timestamp,
+    pub uses_left: u32,
+    /// For people.
+    pub admits: String,
+}
+
+/// The store of an earlier node, on the disk for this port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundStore {
+    pub port: u16,
+    pub cluster: String,
+    pub node: StorageId,
+}
+
 /// What one machine takes over when it joins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seat {
@@ -125,8 +144,12 @@ impl Census {
     #[must_use]
     pub fn crowded(&self, machine: &str) -> BTreeSet<NodeName> {
         let first = |role| {
-            let group = self.servers.iter().filter(|(name, _)| name.role == role);
-            let mut placed = group.filter_map(|(name, it)| Some((*name, it.machine.as_deref()?)));
+            let mut group: Vec<_> = self.servers.iter().filter(|(name, _)| name.role == role).collect();
+            // Stand-ins have higher ports than the server that stays.
+            group.sort_by_key(|(_, it)| it.address.port());
+            let mut placed = group
+                .into_iter()
+                .filter_map(|(name, it)| Some((*name, it.machine.as_deref()?)));
             if placed.clone().any(|(_, on)| on == machine) {
                 return None;
             }

@@ -99,6 +99,8 @@ pub enum GuestRequest {
         key: MemberKey,
     },
     JoinMachine(Box<MachineApplication>),
+    /// The same for a machine with the disks of the one that it replaces. From protocol 37 on.
+    JoinWithStores(Box<MachineApplication>, Vec<super::machines::FoundStore>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

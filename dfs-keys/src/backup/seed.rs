@@ -28,11 +28,12 @@ impl Contents {
     /// unless the servers will replace it by themselves.
     pub fn plant(&self, header: &Header, place: Option<&str>, credentials: &Path) -> Result<()> {
         let mut changes = self.vault.clone();
-        changes.retain(|change| !matches!(change, Change::MachineTicket(..)));
         for change in &mut changes {
             // A join token may have been used since.
-            if let Change::Member(_, member) = change {
-                member.ticket = None;
+            match change {
+                Change::Member(_, member) => member.ticket = None,
+                Change::MachineTicket(_, ticket) => *ticket = ticket.take().and_then(|it| it.archived()),
+                _ => {}
             }
         }
         changes.extend(place.map(|place| {

@@ -74,6 +74,7 @@ pub(crate) fn answer(
                 return machines::succeed(shared, server, (name, place), time).await.map(done);
             }
             KeyServerRequest::Retire(nodes) => return machines::retire(shared, server, nodes, time).await.map(done),
+            KeyServerRequest::Revoke(name, it) => return machines::revoke(shared, server, (name, it), time).await,
             KeyServerRequest::Ranges => {
                 shared.consensus.read_barrier().await?;
                 return shared.blocking(Applied::kek_ranges).await.map(KeyServerAnswer::Ranges);

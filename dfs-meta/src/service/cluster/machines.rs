@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dfs_common::wire::keys::{Envelope, PublicKey};
+use dfs_common::wire::keys::{Envelope, KeyServerAnswer, PublicKey};
 use dfs_common::wire::machines::{Census, CountedServer, KeyFile, ServerAddresses};
 use dfs_common::wire::meta::NodeAction;
-use dfs_common::{ErrorCode, MetaPlace, NodeName, Result, Role, StorageId};
+use dfs_common::{CertificateIssue, ErrorCode, MetaPlace, NodeName, Result, Role, StorageId};
 use dfs_namespace::command::CommandKind;
 
 use super::servers::{self, IfRunning};
@@ -81,7 +81,11 @@ pub(crate) async fn census(shared: &Arc<Shared>) -> Result<Census> {
         );
     }
     for (&id, node) in &status.storage {
-        count(id.into(), node.address, node.alive);
+        // It never returns, so others may have its address and its machine's name.
+        let is_retiring = status.routing.nodes.get(&id).is_some_and(|info| info.is_retiring);
+        if node.alive || !is_retiring || !issues.contains_key(&id.into()) {
+            count(id.into(), node.address, node.alive);
+        }
     }
     let nodes = servers
         .keys()
@@ -102,6 +106,23 @@ pub(crate) async fn succeed(shared: &Shared, asker: NodeName, to: (NodeName, Met
     servers::move_server(shared, by, to, IfRunning::Replace, time)
         .await
         .map(drop)
+}
+
+pub(crate) async fn revoke(
+    shared: &Shared,
+    asker: NodeName,
+    (name, issue): (NodeName, CertificateIssue),
+    time: Duration,
+) -> Result<KeyServerAnswer> {
+    shared.consensus.read_barrier().await?;
+    if shared.state.issue_of(name)? <= issue {
+        let by = Requester {
+            name: asker,
+            id: crate::service::audit::asker::request_id(),
+        };
+        crate::service::access::certificates::revoke(shared, by, name, time).await?;
+    }
+    Ok(KeyServerAnswer::Done)
 }
 
 pub(crate) async fn retire(shared: &Shared, asker: NodeName, nodes: BTreeSet<StorageId>, time: Duration) -> Result<()> {
