@@ -45,7 +45,7 @@ pub(crate) use gateway::{GatewayArgs, NearArgs, S3KeyVerb, S3LimitVerb, S3Verb, 
 pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
 pub(crate) use import::{ImportArgs, TiedArgs};
 pub(crate) use keys::{BackupArgs, CustodiansVerb, KeysArgs, KeysVerb, RestoreArgs, ShredArgs};
-pub(crate) use machines::{BootstrapArgs, DomainArgs, EmptyingArgs, JoinArgs, MachineArgs, MachineVerb};
+pub(crate) use machines::{BootstrapArgs, DomainArgs, EmptyingArgs, JoinArgs, MachineArgs, MachineVerb, RecoverArgs};
 pub(crate) use members::{CertVerb, ClientVerb, CredentialsVerb, HomeArgs, JoinTokenArgs, LoginArgs, LoginVerb};
 pub(crate) use observe::{BenchArgs, BundleArgs, DebugVerb, ProfileArgs};
 pub(crate) use planner::{GoalArgs, PlanArgs, PlanVerb, RiskArgs};
@@ -122,6 +122,8 @@ pub(crate) enum Verb {
     /// Machines with all their servers: list, add, drain, replace, remove
     #[command(subcommand)]
     Machine(MachineVerb),
+    /// Make a cluster from what is left on this machine, when most metadata servers are lost
+    Recover(RecoverArgs),
     /// Write keys, certificates and configurations for a cluster that you distribute yourself
     Init(InitArgs),
     /// Run the server that a configuration describes, whatever its role

@@ -24,6 +24,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "bootstrap",
             "join",
             "machine",
+            "recover",
             "init",
             "serve",
             "meta",

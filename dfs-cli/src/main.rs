@@ -81,6 +81,7 @@ fn command(cli: &Cli) -> Outcome {
         Verb::RunTied(arguments) => import::run_tied(arguments),
         Verb::Bootstrap(arguments) => machine::bootstrap(arguments),
         Verb::Machine(verb) => machine::run(verb),
+        Verb::Recover(arguments) => machine::recover(arguments),
         Verb::Init(arguments) => init::run(arguments),
         Verb::Serve(arguments) => serve::any(arguments, &cli.tracing),
         Verb::Meta(arguments) => match (&arguments.verb, &arguments.serve) {

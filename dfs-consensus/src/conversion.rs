@@ -1,4 +1,4 @@
-//! Begins the history of one engine with the state that the other has left.
+//! Begins the history of one engine with the state that the other, or a lost group, has left.
 //!
 //! All servers have the same rows then, so each writes the first snapshot by itself.
 
@@ -21,6 +21,24 @@ use crate::types::{LogId, Position, StoredMembership};
 pub enum Mode {
     Raft,
     Byzantine,
+}
+
+/// Brings the state to the end of a log whose group is lost, and returns the last index. Entries
+/// that were not known to be committed count too, since the others may have acknowledged them.
+pub fn replay(
+    options: &RaftOptions,
+    mode: Mode,
+    machine: &Arc<dyn StateMachine>,
+) -> Result<Option<u64>, ConsensusError> {
+    if mode == Mode::Byzantine {
+        crate::byzantine::replay(options, &**machine)?;
+    } else {
+        let (log, _, mut store, _) = crate::recovery::recover(options, Arc::clone(machine))?;
+        let applied = store.apply_all();
+        log.close();
+        applied?;
+    }
+    Ok(crate::machine::read_position(&**machine)?.applied.map(|id| id.index))
 }
 
 /// The state with one row replaced, at another position.

@@ -38,7 +38,7 @@ const INLINE_BYTES: usize = 1 << 10;
 /// span; under load it may be that of the next batch.
 pub(crate) static LAST_APPLY: parking_lot::Mutex<Option<(Instant, Duration)>> = parking_lot::Mutex::new(None);
 
-fn read_position(machine: &dyn StateMachine) -> Result<Position, ConsensusError> {
+pub(super) fn read_position(machine: &dyn StateMachine) -> Result<Position, ConsensusError> {
     match machine.position().map_err(ConsensusError::Machine)? {
         None => Ok(Position::default()),
         Some(bytes) => dfs_common::codec::decode(&bytes).map_err(ConsensusError::StateUnreadable),
@@ -93,6 +93,16 @@ impl MachineStore {
             log: log.clone(),
             receiving: BTreeMap::new(),
         })
+    }
+
+    /// Applies the rest of the log, whether it is committed or not.
+    pub(super) fn apply_all(&mut self) -> Result<(), ConsensusError> {
+        let [first, end] = [self.position.applied, self.log.state().1].map(|id| id.map_or(0, |id| id.index + 1));
+        for index in first..end {
+            let entries = self.log.read(index, index + 1)?;
+            self.apply_entries(&entries).map_err(super::queues::stopped)?;
+        }
+        Ok(())
     }
 
     fn apply_entries(&mut self, entries: &[Entry]) -> Result<Vec<OutcomeBatch>, StorageError> {

@@ -163,3 +163,21 @@ pub(crate) struct JoinArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<String>,
 }
+
+#[derive(Debug, Args)]
+pub(crate) struct RecoverArgs {
+    #[command(flatten)]
+    pub(crate) local: LocalArgs,
+    /// Only show what is left, what may be lost, and what would be done
+    #[arg(long, conflicts_with = "yes")]
+    pub(crate) dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    pub(crate) yes: bool,
+    /// A key backup, or a directory of automatic ones, if this machine has no key server's data
+    #[arg(long, value_name = "FILE")]
+    pub(crate) key_backup: Option<PathBuf>,
+    /// A custodian's share, if the backup is sealed for them; give it twice
+    #[arg(long = "share", value_name = "FILE", requires = "key_backup")]
+    pub(crate) shares: Vec<PathBuf>,
+}

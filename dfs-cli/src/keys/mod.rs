@@ -8,6 +8,7 @@ mod setup;
 mod show;
 mod snapshot;
 
+pub(crate) use restore::Unsealed;
 pub(crate) use retire::shred;
 
 use crate::args::KeysVerb;

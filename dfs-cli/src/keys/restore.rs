@@ -17,6 +17,49 @@ use crate::files::{self, CLUSTER_FILE};
 use crate::members::login::read_passphrase;
 use crate::{init, moment, output};
 
+/// A key backup that is ready to be restored.
+pub(crate) struct Unsealed {
+    pub(crate) file: PathBuf,
+    pub(crate) backup: Backup,
+    pub(crate) contents: Contents,
+    root: Option<RootKey>,
+}
+
+impl Unsealed {
+    /// `path` is a backup, or a directory of automatic ones.
+    pub(crate) fn read(path: &Path, shares: &[PathBuf]) -> Outcome<Self> {
+        Self::new(latest(path)?, shares)
+    }
+
+    fn new((file, backup): (PathBuf, Backup), shares: &[PathBuf]) -> Outcome<Self> {
+        let key = key_of(&backup, shares)?;
+        let contents = backup.open(&key).map_err(Failure::plain)?;
+        let root = backup
+            .header
+            .lock
+            .root
+            .as_ref()
+            .map(|root| RootKey::receive(&key, root));
+        Ok(Self {
+            file,
+            root: root.transpose()?,
+            backup,
+            contents,
+        })
+    }
+
+    /// Gives the keys to a new key server.
+    pub(crate) fn plant(&self, credentials: &Path) -> Outcome<()> {
+        if let Some(root) = self.root.as_ref().filter(|_| self.contents.has_files_key) {
+            Keyring::from(root).save(credentials).context("files.key")?;
+        }
+        let place = (!is_automatic(&self.file, &self.contents)).then(|| super::backup::place_of(&self.file));
+        Ok(self
+            .contents
+            .plant(&self.backup.header, place.transpose()?.as_deref(), credentials)?)
+    }
+}
+
 pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
     let moves = init::parse_members(&arguments.keys)?;
     let (file, backup) = latest(&arguments.file)?;
@@ -31,36 +74,35 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
         .map(|directory| existing(directory, &backup))
         .transpose()?
         .flatten();
-    let key = key_of(&backup, &arguments.shares)?;
-    let contents = backup.open(&key).map_err(Failure::plain)?;
-    let root = backup
-        .header
-        .lock
-        .root
-        .as_ref()
-        .map(|root| RootKey::receive(&key, root))
-        .transpose()?;
+    let mut unsealed = Unsealed::new((file, backup), &arguments.shares)?;
+    let has_root = unsealed.root.is_some();
+    unsealed.root = unsealed.root.or_else(|| init::root_key(directory.as_ref()?).ok());
+    let Unsealed {
+        file,
+        backup,
+        contents,
+        root,
+    } = &unsealed;
     output::line(&format!(
         "{} of {} has the keys of {} volumes of cluster {}, its authority, and {} root key.",
         file.display(),
         output::utc(backup.header.at),
         backup.header.covers.len(),
         backup.header.cluster,
-        if root.is_some() { "its" } else { "no" }
+        if has_root { "its" } else { "no" }
     ));
     let Some(directory) = directory else {
         return Ok(Code::Ok);
     };
 
-    check_authority(&directory, &contents)?;
-    let mut cluster = known.clone().unwrap_or_else(|| cluster_file(&backup, &contents));
+    check_authority(&directory, contents)?;
+    let mut cluster = known.clone().unwrap_or_else(|| cluster_file(backup, contents));
     for (name, at) in init::named(Role::Keys, &moves) {
         if !cluster.keys.iter().any(|server| server.id == name.number) {
             return Err(Failure::usage(format!("the cluster has no {name}")));
         }
         cluster.set_address(name, at);
     }
-    let root = root.or_else(|| init::root_key(&directory).ok());
     if known.is_some() {
         for member in &moves {
             servers::change_files(
@@ -70,21 +112,15 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
             )?;
         }
     }
-    write_administration(&directory, &cluster, &contents, root.as_ref())?;
-    let place = (!is_automatic(&file, &contents))
-        .then(|| super::backup::place_of(&file))
-        .transpose()?;
+    write_administration(&directory, &cluster, contents, root.as_ref())?;
     for (name, at) in cluster
         .servers()
         .filter(|(name, _)| name.role == Role::Keys && !arguments.no_servers)
     {
-        let member = (name, issue_of(&contents, MetaId(name.number)), &at);
+        let member = (name, issue_of(contents, MetaId(name.number)), &at);
         let data = Some(arguments.data.as_deref().unwrap_or("data"));
         servers::write_successor(&directory, &cluster, member, data, |credentials| {
-            if let Some(root) = root.as_ref().filter(|_| contents.has_files_key) {
-                Keyring::from(root).save(credentials).context("files.key")?;
-            }
-            Ok(contents.plant(&backup.header, place.as_deref(), credentials)?)
+            unsealed.plant(credentials)
         })?;
     }
     if known.is_none() {
@@ -93,7 +129,7 @@ pub(super) fn run(arguments: &RestoreArgs) -> Outcome {
     if arguments.no_servers {
         output::line(&format!("{} administers the cluster again.", directory.display()));
     } else {
-        print_steps(&directory, &contents);
+        print_steps(&directory, contents);
     }
     Ok(Code::Ok)
 }

@@ -87,6 +87,16 @@ impl Home {
         self.servers.join(server.to_string())
     }
 
+    /// Where a recovery prepares the directories of its servers.
+    pub(super) fn staging(&self) -> PathBuf {
+        self.servers.join("recovery")
+    }
+
+    /// While this exists, a recovery is decided, and old and new servers may be mixed.
+    pub(super) fn staged_record(&self) -> PathBuf {
+        self.staging().join("record.json")
+    }
+
     pub(super) fn file_of(&self, server: NodeName) -> PathBuf {
         self.of(server).join("node.toml")
     }

@@ -1,4 +1,5 @@
-//! Whole machines: `dfs bootstrap`, `dfs join` with a machine's token, and `dfs machine`.
+//! Whole machines: `dfs bootstrap`, `dfs join` with a machine's token, `dfs machine` and
+//! `dfs recover`.
 
 mod bootstrap;
 mod consent;
@@ -8,6 +9,7 @@ mod home;
 mod join;
 mod list;
 mod manage;
+mod recover;
 mod restart;
 mod services;
 mod setup;
@@ -19,6 +21,7 @@ pub(crate) use self::bootstrap::bootstrap;
 use self::consent::Consent;
 use self::home::Home;
 pub(crate) use self::join::join;
+pub(crate) use self::recover::recover;
 pub(crate) use self::restart::restart_in_turn;
 use crate::args::MachineVerb;
 use crate::cluster::stopping;

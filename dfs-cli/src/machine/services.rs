@@ -44,6 +44,9 @@ pub(super) fn start(home: &Home) -> Outcome<()> {
 }
 
 pub(super) fn start_these(home: &Home, servers: &[(NodeName, NodeSection)]) -> Outcome<()> {
+    if home.staged_record().exists() {
+        return Err(Failure::new("a recovery was interrupted here; finish it: dfs recover"));
+    }
     let (mut started, mut failed) = (Vec::new(), Vec::new());
     for (name, node) in servers {
         match start_one(home, *name, node) {

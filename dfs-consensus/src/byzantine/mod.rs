@@ -52,6 +52,11 @@ fn stopped(cause: impl Into<dfs_common::Cause>) -> ConsensusError {
     ConsensusError::Stopped(cause.into())
 }
 
+/// Applies every decision in the journal.
+pub(crate) fn replay(options: &RaftOptions, machine: &dyn StateMachine) -> Result<(), ConsensusError> {
+    Journal::open(options, machine).map(|(journal, ..)| journal.log.close())
+}
+
 /// The engine of Byzantine mode.
 pub struct ByzantineConsensus {
     options: Arc<RaftOptions>,

@@ -39,6 +39,14 @@ pub fn check_format(path: &Path) -> Result<(), StartError> {
     dfs_disk::directory::check_format(CURRENT, &path).map_err(|source| StartError::Format { path, source })
 }
 
+pub(super) fn consensus_in(data: &Path, mode: dfs_consensus::Mode) -> PathBuf {
+    data.join(if mode == dfs_consensus::Mode::Raft {
+        "raft"
+    } else {
+        "byzantine"
+    })
+}
+
 /// An opened data directory. Dropping it releases the lock.
 #[derive(Debug)]
 pub(super) struct DataDirectory(LockedDirectory);
@@ -69,11 +77,7 @@ impl DataDirectory {
 
     /// Log, votes and snapshots.
     pub(super) fn consensus(&self, mode: dfs_consensus::Mode) -> PathBuf {
-        self.0.path().join(if mode == dfs_consensus::Mode::Raft {
-            "raft"
-        } else {
-            "byzantine"
-        })
+        consensus_in(self.0.path(), mode)
     }
 
     /// The certificate issues that are required of metadata servers, so that replaced machines are

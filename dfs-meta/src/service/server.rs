@@ -10,8 +10,8 @@ use dfs_common::config::{CipherLibrary, ClusterConfig};
 use dfs_common::wire::PROTOCOL_VERSION;
 use dfs_common::wire::byzantine::MEMBERS;
 use dfs_common::wire::meta::MetaDamage;
-use dfs_common::{ClusterId, InodeId, MetaId, NodeName, Role};
-use dfs_crypto::{Credentials, MetaKey, NameHasher, RecordSealer, Signer};
+use dfs_common::{ClusterId, MetaId, NodeName, Role};
+use dfs_crypto::{Credentials, MetaKey, RecordSealer, Signer};
 use dfs_metrics::Readings;
 use dfs_net::{BoxFuture, Endpoint, GroupLeader};
 use parking_lot::Mutex;
@@ -28,6 +28,7 @@ use super::data_directory::DataDirectory;
 use super::error::{StartError, Stopped};
 use super::observed::Observed;
 use super::owner::Nodes;
+use super::sealing::{Names, Sealed};
 use super::shared::{Applied, LongReads};
 
 use super::audit::witness::Witness;
@@ -38,10 +39,9 @@ use crate::store::{SledStore, WriteBack};
 use dfs_consensus::clocks::Clocks;
 use dfs_consensus::room::Room;
 use dfs_consensus::{
-    BetweenServers, ByzantineConsensus, Consensus, ConsensusError, MachineError, Mode, RaftConsensus, RaftOptions,
-    Replaced, Seal, ServiceReport, StateMachine, reset_for_rebuild,
+    BetweenServers, ByzantineConsensus, Consensus, ConsensusError, Mode, RaftConsensus, RaftOptions, Replaced,
+    ServiceReport, StateMachine, reset_for_rebuild,
 };
-use dfs_namespace::NameHash;
 use dfs_namespace::store::StoreError;
 
 /// The applied state. A commit returns when it is in memory; sled receives it a moment later.
@@ -63,7 +63,7 @@ pub struct MetaOptions {
 }
 
 /// File in the credentials' directory with the key that seals metadata at rest.
-const META_KEY_FILE: &str = "meta.key";
+pub(super) const META_KEY_FILE: &str = "meta.key";
 
 /// How often the engine is started. Before each further attempt, the state or log that it could not
 /// use is removed.
@@ -286,7 +286,7 @@ fn members_with(me: MetaId, config: &ClusterConfig) -> Result<BTreeMap<MetaId, S
     Ok(members)
 }
 
-const fn mode_of(config: &ClusterConfig) -> Mode {
+pub(super) const fn mode_of(config: &ClusterConfig) -> Mode {
     if config.byzantine { Mode::Byzantine } else { Mode::Raft }
 }
 
@@ -496,27 +496,5 @@ impl Base {
         self.key
             .sealer(self.cipher_library)
             .map_err(|e| StartError::Credentials(e.into()))
-    }
-}
-
-/// One sealer for rows, log records and snapshots. Their associated data differ, so none can be
-/// taken for another.
-struct Sealed(RecordSealer);
-
-impl Seal for Sealed {
-    fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {
-        Ok(self.0.seal(aad, plain)?)
-    }
-
-    fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, MachineError> {
-        Ok(self.0.open(aad, sealed)?)
-    }
-}
-
-struct Names(NameHasher);
-
-impl NameHash for Names {
-    fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {
-        self.0.hash(parent, name)
     }
 }

@@ -16,6 +16,8 @@ use crate::rows::Counters;
 use crate::store::{self, Batch, Overlay, Store, StoreError, keys};
 use crate::volumes::{self, Cause};
 
+type Work<'a, S> = dyn Fn(&mut Applier<'_, S>) -> Result<Vec<Outcome>, StoreError> + 'a;
+
 impl<S: Store> State<S> {
     /// Applies commands in order, and commits their rows in one batch with `position`. Returns the
     /// outcome of each command, in the same order. A command that cannot be carried out has an
@@ -24,6 +26,12 @@ impl<S: Store> State<S> {
     /// # Errors
     /// Errors of the store only. Nothing of the batch is visible then.
     pub fn apply(&self, commands: &[Command], position: &[u8]) -> Result<Vec<Outcome>, StoreError> {
+        self.in_batch(position, &|applier| {
+            commands.iter().map(|command| applier.apply(command)).collect()
+        })
+    }
+
+    pub(super) fn in_batch(&self, position: &[u8], work: &Work<'_, S>) -> Result<Vec<Outcome>, StoreError> {
         let (audit, parents) = &mut *self.applying.lock();
         let (routing, snapshots, before) = {
             let cache = self.cache.read();
@@ -39,10 +47,7 @@ impl<S: Store> State<S> {
             cluster: self.cluster,
             is_frozen: super::byzantine::Conversions::read(&self.store)?.is_frozen,
         };
-        let outcomes = commands
-            .iter()
-            .map(|command| applier.apply(command))
-            .collect::<Result<Vec<_>, _>>()?;
+        let outcomes = work(&mut applier)?;
 
         applier.forget_departures()?;
         let mut counters = applier.counters;

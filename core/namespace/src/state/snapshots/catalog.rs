@@ -98,6 +98,16 @@ impl Catalog {
         Ok(())
     }
 
+    /// Leaves out so many numbers of snapshots, and far more revisions of their list.
+    pub(in crate::state) fn skip<S: Rows + ?Sized>(
+        &mut self,
+        rows: &mut Overlay<'_, S>,
+        count: u32,
+    ) -> Result<(), StoreError> {
+        self.head.revision += u64::from(u32::MAX);
+        self.revise(rows, SnapshotId(self.head.last.0.saturating_add(count)))
+    }
+
     pub(super) fn forget<S: Rows + ?Sized>(&mut self, rows: &mut Overlay<'_, S>, snapshot: &Snapshot) {
         rows.delete(keys::snapshot(snapshot.id));
         self.by_volume.remove(&(snapshot.volume, snapshot.id));

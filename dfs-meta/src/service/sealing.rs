@@ -1,0 +1,28 @@
+//! The metadata key, as the store, the log and the namespace use it.
+
+use dfs_common::InodeId;
+use dfs_consensus::{MachineError, Seal};
+use dfs_crypto::{NameHasher, RecordSealer};
+use dfs_namespace::NameHash;
+
+/// One sealer for rows, log records and snapshots. Their associated data differ, so none can be
+/// taken for another.
+pub(super) struct Sealed(pub(super) RecordSealer);
+
+impl Seal for Sealed {
+    fn seal(&self, aad: &[u8], plain: &[u8]) -> Result<Vec<u8>, MachineError> {
+        Ok(self.0.seal(aad, plain)?)
+    }
+
+    fn open(&self, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, MachineError> {
+        Ok(self.0.open(aad, sealed)?)
+    }
+}
+
+pub(super) struct Names(pub(super) NameHasher);
+
+impl NameHash for Names {
+    fn hash(&self, parent: InodeId, name: &[u8]) -> [u8; 16] {
+        self.0.hash(parent, name)
+    }
+}
