@@ -132,9 +132,11 @@ impl KeyService {
         if let Some(own) = asker.filter(|own| tools.iter().any(|(name, _)| name == own)) {
             return Err(KeyError::Forbidden(own, "remove its own machine; run this on another").into());
         }
-        for (name, issue) in tools {
+        for &(name, issue) in &tools {
             self.metadata.ask(KeyServerRequest::Revoke(name, issue)).await?;
         }
-        Ok(KeyResponse::Done)
+        Ok(KeyResponse::Dismissed(
+            tools.into_iter().map(|(name, _)| name).collect(),
+        ))
     }
 }

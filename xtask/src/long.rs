@@ -205,9 +205,15 @@ const ALL: &[Long] = &[
                 .env("DFS_RELEASE", old)
                 .env("DFS_PACKAGE", package::debian()?)
                 .env("DFS_IMAGE", image);
-            run::run(tests.args(with(&["machines::"], more)))?;
+            run::run(tests.args(with(&["machines::", "--skip", "::operations_"], more)))?;
             sim(&with(&["--scale", "50"], &[]))
         },
+    },
+    Long {
+        name: "operations",
+        takes: "1 hour",
+        what: "200 random operations and faults against health; dfs recover on each survivor; links that become slow",
+        run: |more| ignored_tests(&with(&["machines::operations_"], more)),
     },
     Long {
         name: "observe",

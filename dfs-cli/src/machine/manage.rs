@@ -121,7 +121,7 @@ async fn dismiss(client: &AdminClient, machines: BTreeSet<String>) -> Outcome<()
         match client.dismiss_machine(machine, crate::moment::now()).await {
             // In the release before, no key server leaves a machine that stays.
             Err(error) if error.code == dfs_common::ErrorCode::BadMessage => {}
-            dismissed => dismissed.map_err(Failure::plain)?,
+            dismissed => drop(dismissed.map_err(Failure::plain)?),
         }
     }
     Ok(())

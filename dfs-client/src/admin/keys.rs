@@ -150,8 +150,11 @@ impl AdminClient {
 
     /// Revokes the certificates of administrator and host that a machine has got before this time.
     #[doc(hidden)]
-    pub async fn dismiss_machine(&self, machine: String, before: dfs_common::Timestamp) -> Result<()> {
-        self.update_keys(KeyUpdate::Dismiss(machine, before)).await.map(drop)
+    pub async fn dismiss_machine(&self, machine: String, before: dfs_common::Timestamp) -> Result<Vec<NodeName>> {
+        match self.update_keys(KeyUpdate::Dismiss(machine, before)).await? {
+            KeyResponse::Dismissed(names) => Ok(names),
+            _ => Err(mismatch("key server")),
+        }
     }
 
     pub async fn set_login(&self, user: UserId, name: PrincipalName, change: LoginChange) -> Result<()> {

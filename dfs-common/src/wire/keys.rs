@@ -194,6 +194,7 @@ pub enum KeyResponse {
     Backups(KnownBackups),
     S3Secret(super::members::Confidential),
     JoinTokens(Vec<super::machines::JoinToken>),
+    Dismissed(Vec<NodeName>),
 }
 
 /// The KEKs of one volume.

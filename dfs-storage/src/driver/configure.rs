@@ -100,7 +100,11 @@ impl<C> Driver<C> {
                 .nodes
                 .get(&self.id)
                 .is_some_and(|info| info.incarnation == self.incarnation);
-            let left = table.chain(id).is_some_and(|config| self.has_left(config));
+            // A recovered table may not know that the only copy has moved here.
+            let left = table
+                .chain(id)
+                .filter(|config| config.head().is_some())
+                .is_some_and(|config| self.has_left(config));
             let chunks = self.store.list(id, None, FORGET_STEP);
             if !knows_us || !left || chunks.is_empty() || shell.is_stopping() {
                 break;

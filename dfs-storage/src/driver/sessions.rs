@@ -37,7 +37,8 @@ impl Sessions {
                     (old, list)
                 };
                 let mut revoked = newer.revoked.clone();
-                for (&name, &issue) in &older.revoked {
+                // A later list has all revocations, unless a recovery has lost them.
+                for (&name, &issue) in older.revoked.iter().filter(|_| older.next == newer.next) {
                     revoked
                         .entry(name)
                         .and_modify(|known| *known = issue.max(*known))

@@ -7,9 +7,12 @@ up 1 2 3
 token=$(on 1 dfs bootstrap --rack a --disk disk1 --disk disk2)
 on 2 dfs join "$token" --rack b --disk disk1
 raised FEW_MACHINES
+raised MACHINE_ESSENTIAL
+fails 'let another machine take' on 1 dfs machine ok-to-stop m1
 on 1 'dfs mount mnt; head -c 9M /dev/urandom > mnt/file; sync mnt/file; dfs resync pause'
 on 3 dfs join "$token" --rack c --disk disk1
 cleared FEW_MACHINES
+cleared MACHINE_ESSENTIAL
 raised CHAINS_NOT_SPREAD
 on 1 dfs resync resume
 cleared CHAINS_NOT_SPREAD

@@ -18,6 +18,7 @@ finish() {
         [ -z "${DFS_TEST_LOGS:-}" ] || (cd "$T" && find . -maxdepth 6 -type f -name '*log' -exec cp --parents -t "$DFS_TEST_LOGS" {} +) || true
     fi
     for machine in "$T"/[0-9]*/ "$T/switch"; do off "$(basename "$machine")"; done
+    awk -v below="$T/" 'index($2, below) == 1 {print $2}' /proc/mounts | xargs -r umount -l
     rm -rf "$T"
 }
 trap finish EXIT
@@ -64,7 +65,7 @@ up() {
             for at in /etc /usr /var/lib; do
                 mount -t overlay none -o lowerdir=\$at,upperdir=$m/\${at##*/}/upper,workdir=$m/\${at##*/}/work \$at
             done
-            mkdir -p /var/lib/dfs; mount --bind $m/servers /var/lib/dfs; mount --bind $m/srv /srv
+            mkdir -p /var/lib/dfs; mount --bind $m/servers /var/lib/dfs; mount --rbind $m/srv /srv
             for at in /run /var/log /var/cache; do mount -t tmpfs none \$at; done
             hostname m$n"
         switch ip link delete "v$n" 2> /dev/null || true
@@ -93,6 +94,11 @@ off() {
         pid=$(cat "$T/$n/pid" 2> /dev/null) || continue
         [ "$n" = switch ] || switch ip link set "v$n" down
         kill -9 "$pid"
+        if [ -e "$T/$n/relay" ]; then
+            kill "$(cat "$T/$n/relay")" 2> /dev/null || true
+            switch ip link delete "d$n"
+            rm "$T/$n/relay"
+        fi
         soon test ! -e "/proc/$pid/ns/mnt"
         rm "$T/$n/pid"
     done
@@ -105,6 +111,7 @@ slow() {
         switch ip link add "b$1" up mtu 1500 master br0 type veth peer name "d$1" mtu 1500
         switch ip link set "d$1" up
         nsenter -t "$(cat "$T/switch/pid")" -n python3 "$HERE/delay.py" "$T/$1/delay" "v$1" "d$1" &
+        echo $! > "$T/$1/relay"
         switch ip link set "v$1" nomaster
     fi
 }
@@ -145,6 +152,20 @@ is_spread() {
     on "$1" dfs health detail && holds "$1" '(.storage | map({(.name): .machine}) | add) as $machine
         | all(.chains[].members; length == 3 and (map($machine[.name]) | unique | length) == 3)'
 }
+
+# Makes a healthy cluster of machines 1 to N, with one disk each: found N [OPTION]
+# shellcheck disable=SC2016
+found() {
+    local token n
+    token=$(on 1 dfs bootstrap --disk disk1 "${@:2}")
+    for n in $(seq 2 "$1"); do on "$n" dfs join "$token" --disk disk1; done
+    soon is_spread 1
+    soon on 1 '[ $(ls /var/lib/dfs/*/node.toml | wc -l) = 3 ]'
+}
+
+leader() { on "$ASKED" dfs status -o json | jq -r '.meta.members[] | select(.state == "leader").machine[1:]'; }
+
+now_ms() { date +%s%3N; }
 
 # Writes numbered files and syncs each, until `unload`: load N
 load() {

@@ -51,6 +51,7 @@ const HEALTHY: [(&str, &str); 73] = [
     ("lock list", "mnt/files/text"),
     ("node list", ""),
     ("machine list", ""),
+    ("machine tokens", ""),
     ("machine ok-to-stop", "$(hostname)"),
     ("node ok-to-stop", "storage-1 storage-2"),
     ("node show", "storage-1"),
@@ -197,6 +198,7 @@ fn json_has_the_fields_of_every_release() {
     ok("dfs feed add all --max-lag 1h");
     ok("echo 'a long passphrase' > passphrase; dfs backup init repository");
     ok("cd mnt/project; dfs snapshot create . --name first; mv after-rotation renamed");
+    ok("dfs machine add");
     HEALTHY.into_iter().for_each(check);
     check_json("token inspect", || ok("dfs token inspect kept/valid.token"));
     check_json("token keys", || ok("dfs token keys"));

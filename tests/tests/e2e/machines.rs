@@ -7,10 +7,15 @@ use std::process::Command;
 use dfs_tests::process::dfs_binary;
 
 #[track_caller]
-fn script(name: &str) {
+fn script(line: &str) {
+    let (name, arguments) = line.split_once(' ').unwrap_or((line, ""));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/machines").join(name);
-    let ended = Command::new("bash").arg(path).env("DFS_BINARY", dfs_binary()).status();
-    assert!(ended.unwrap().success(), "{name} has failed");
+    let ended = Command::new("bash")
+        .arg(path)
+        .args(arguments.split_whitespace())
+        .env("DFS_BINARY", dfs_binary())
+        .status();
+    assert!(ended.unwrap().success(), "{line} has failed");
 }
 
 #[test]
@@ -21,6 +26,43 @@ fn a_lost_machine_is_replaced_and_another_added_under_load() {
 #[test]
 fn joins_that_are_interrupted_go_on() {
     script("interrupted.sh");
+}
+
+#[test]
+fn one_machine_recovers_a_cluster_and_shuts_out_the_lost_ones() {
+    script("recover.sh 3");
+}
+
+#[test]
+fn old_tokens_and_directories_depose_nobody_and_disks_are_used_again() {
+    script("mistakes.sh");
+}
+
+#[test]
+fn health_is_true_and_its_remedies_work() {
+    script("operator.sh 1 4");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long operations"]
+fn operations_of_200_steps_keep_health_true() {
+    script("operator.sh 2 200");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long operations"]
+fn operations_recover_from_each_survivor_from_old_metadata_and_in_byzantine_mode() {
+    (1..=3).for_each(|survivor| script(&format!("recover.sh {survivor}")));
+    script("recover-stale.sh");
+    script("recover-byzantine.sh");
+}
+
+#[test]
+#[ignore = "long: cargo xtask long operations"]
+fn operations_go_on_after_the_round_trip_has_jumped() {
+    for jump in ["120 5", "250 .3", "250 5"] {
+        script(&format!("jump.sh {jump}"));
+    }
 }
 
 #[test]

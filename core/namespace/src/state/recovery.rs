@@ -20,7 +20,9 @@ use crate::store::{self, Store, StoreError, keys};
 /// Five days at 10,000 a second. Inode numbers allow 4,096 such leaps.
 const LEAP: u64 = 1 << 32;
 const USERS_LEAP: u64 = 1 << 20;
-const SNAPSHOTS_LEAP: u32 = 1 << 20;
+/// Runs of leases have only the low 32 bits of a session, and inode numbers 18 of a snapshot.
+const SESSIONS_LEAP: u64 = LEAP + (1 << 24);
+const SNAPSHOTS_LEAP: u32 = (1 << 20) + (1 << 16);
 /// Some loops visit every number.
 const VOLUMES_LEAP: u32 = 1 << 10;
 
@@ -82,7 +84,7 @@ impl<S: Store> Applier<'_, S> {
     fn leap(&mut self) -> Result<(), StoreError> {
         let counters = &mut self.counters;
         counters.next_inode.0 += LEAP;
-        counters.next_session.0 += LEAP;
+        counters.next_session.0 += SESSIONS_LEAP;
         counters.access_epoch.0 += LEAP;
         counters.access_changes += LEAP;
         counters.next_user.0 += USERS_LEAP;

@@ -7,19 +7,19 @@ use std::path::Path;
 
 use dfs_client::{AdminClient, Keys};
 use dfs_common::config::ClusterConfig;
-use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead};
+use dfs_common::wire::namespace::{Attributes, ENTRIES_MAX, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, RetryClass};
 use dfs_crypto::Keyring;
 use futures_util::future::join_all;
 
 use super::record::Record;
-use crate::failure::{Code, Failure, Outcome};
+use crate::failure::{Failure, Outcome};
 use crate::output;
 
 /// A mount reports a write, and a chain passes it on, well within this time.
 const RECENT_NS: i64 = 60 * 1_000_000_000;
 
-const PAGE_ENTRIES: u32 = 256;
+const PAGE_ENTRIES: u32 = (ENTRIES_MAX / TOGETHER) as u32;
 /// Directories that are listed at a time, and files that are read.
 const TOGETHER: usize = 16;
 /// Of each kind. The file has all.
@@ -31,6 +31,11 @@ enum Harm {
     /// A node that has it does not answer, or no copy is left.
     Unreadable,
     MayBeOld,
+}
+
+pub(super) struct Counts {
+    pub(super) damaged: u64,
+    pub(super) unreadable: u64,
 }
 
 const WORDS: [&str; 3] = ["damaged", "unreadable", "may be old"];
@@ -133,7 +138,7 @@ fn escaped(path: &[u8]) -> String {
     text
 }
 
-pub(super) async fn list(client: &AdminClient, config: &ClusterConfig, record: &Record, to: &Path) -> Outcome {
+pub(super) async fn list(client: &AdminClient, config: &ClusterConfig, record: &Record, to: &Path) -> Outcome<Counts> {
     let keys = client.keys(Keyring::of_member(config)?);
     let mut list = BufWriter::new(
         File::options()
@@ -177,9 +182,5 @@ pub(super) async fn list(client: &AdminClient, config: &ClusterConfig, record: &
     for line in shown {
         output::line(&format!("  {line}"));
     }
-    Ok(if damaged + unreadable == 0 {
-        Code::Ok
-    } else {
-        Code::Degraded
-    })
+    Ok(Counts { damaged, unreadable })
 }

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use dfs_client::AdminClient;
-use dfs_common::NodeName;
+use dfs_common::{NodeName, Role};
 use dfs_meta::service::Salvage;
 
 use self::plan::Plan;
@@ -64,11 +64,10 @@ pub(crate) fn recover(arguments: &RecoverArgs) -> Outcome {
 }
 
 fn decide(home: &Home, arguments: &RecoverArgs) -> Outcome<()> {
-    let survivor = Survivor::find(home)?;
+    let mut survivor = Survivor::find(home)?;
     if survivor.has_majority()? {
         return Err(sources::needless());
     }
-    let keys = Keys::find(home, &survivor, arguments)?;
     if home.staging().exists() {
         fs::remove_dir_all(home.staging())?;
     }
@@ -76,6 +75,8 @@ fn decide(home: &Home, arguments: &RecoverArgs) -> Outcome<()> {
     init::make_private(&scratch)?;
     let own = (dfs_common::MetaId(survivor.name.number), survivor.node.data.as_path());
     let salvage = Salvage::open(&survivor.loaded.config, own, &scratch).map_err(Failure::plain)?;
+    survivor.forget_departed(home, &salvage.issues()?)?;
+    let keys = Keys::find(home, &survivor, arguments)?;
     let plan = Plan::make(&survivor, &salvage)?;
     plan.show(&survivor, &salvage, &keys);
     if arguments.dry_run {
@@ -89,7 +90,9 @@ fn decide(home: &Home, arguments: &RecoverArgs) -> Outcome<()> {
         }
     }
     services::stop(home)?;
-    let record = founding::stage(home, (&survivor, &keys), &plan, salvage)?;
+    let record = founding::stage(home, (&survivor, &keys), &plan, salvage).inspect_err(|_| {
+        output::complain("this machine's servers are stopped, and unchanged; repeat this, or run: dfs machine start");
+    })?;
     rustix::fs::syncfs(fs::File::open(home.staging())?).map_err(std::io::Error::from)?;
     record.write(&home.staged_record())
 }
@@ -127,46 +130,67 @@ fn finish(home: Home) -> Outcome {
         config::read(&home.directory.join(CLUSTER_FILE))?,
     );
     disks::follow_mount_points(&home)?;
-    services::start(&home)?;
+    let (nodes, groups): (Vec<_>, Vec<_>) = home
+        .servers()?
+        .into_iter()
+        .partition(|(name, _)| name.role == Role::Storage);
+    services::start_these(&home, &groups)?;
+    // One bad disk must not keep the others from serving.
+    if let Err(failure) = services::start_these(&home, &nodes) {
+        output::complain(&failure.line());
+    }
     // Reading all files takes long, and other commands must work meanwhile.
     drop(home);
-    let code = block_on(async {
+    let counts = block_on(async {
         let client = loaded.connect_admin().await?;
         wait_for_cluster(&client, &record).await?;
         for machine in record.lost_machines.iter().filter(|_| !loaded.config.keys.is_empty()) {
-            client.dismiss_machine(machine.clone(), record.time).await?;
+            if client.dismiss_machine(machine.clone(), record.time).await?.is_empty() {
+                output::complain(&format!(
+                    "no administrator or host of {machine} is on record; if it had them, run: dfs cert revoke NAME"
+                ));
+            }
         }
         output::paragraph("The cluster runs, and files can be read. Writes wait until a chain has two copies.");
         output::line(&format!(
             "Let machines join now: dfs machine add --count {}. Meanwhile every file is checked.",
             loaded.config.meta.len() - 1
         ));
-        let code = affected::list(&client, &loaded.config, &record, &list).await;
+        let counts = affected::list(&client, &loaded.config, &record, &list).await;
         client.close().await;
-        code
+        counts
     })?;
-    fs::remove_file(record_file)?;
-    Ok(code)
+    if counts.unreadable == 0 {
+        fs::remove_file(record_file)?;
+    } else {
+        output::line("dfs health detail says what their chains wait for. Then repeat dfs recover, to check them.");
+    }
+    Ok(if counts.damaged + counts.unreadable == 0 {
+        Code::Ok
+    } else {
+        Code::Degraded
+    })
 }
 
-/// Waits for both groups, and for the storage nodes that should be there.
+/// Waits for both groups, and for a while for the storage nodes that should be there.
 async fn wait_for_cluster(client: &AdminClient, record: &Record) -> Outcome<()> {
     let began = Instant::now();
     loop {
+        let is_late = began.elapsed() > PATIENCE;
         let missing = match client.status().await {
             Ok(status) => {
                 let mut reports = status.key_servers.iter().filter_map(|(_, it)| it.as_ref());
                 let has_keys = status.key_addresses.is_empty() || reports.any(|it| it.serves);
                 let mut nodes = status.routing.nodes.values();
-                match nodes.find(|it| !it.alive && !it.is_retiring && record.awaited_nodes.contains(&it.id)) {
-                    Some(node) => format!("{} does not answer", NodeName::from(node.id)),
-                    None if has_keys => return Ok(()),
-                    None => "no key server hands out keys".to_owned(),
+                let has_nodes = nodes.all(|it| it.alive || !record.awaited_nodes.contains(&it.id));
+                if has_keys && (has_nodes || is_late) {
+                    return Ok(());
                 }
+                "no key server hands out keys".to_owned()
             }
             Err(error) => error.detail,
         };
-        if began.elapsed() > PATIENCE {
+        if is_late {
             return Err(Failure::new(format!("{missing}; see: dfs health detail")));
         }
         tokio::time::sleep(Duration::from_millis(200)).await;

@@ -81,7 +81,7 @@ impl Plan {
         item(&format!("storage nodes: {}", listed(there)));
         if !silent.is_empty() {
             item(&format!(
-                "storage nodes that do not answer, and keep their place: {}",
+                "storage nodes that do not answer, and for which chains may wait: {}",
                 listed(silent)
             ));
         }
@@ -100,6 +100,7 @@ impl Plan {
         ));
         item("  names, lengths, permissions, snapshots, users, revocations and audit records");
         item("the last writes below level ALL");
+        item("the data of chains that have moved after that time; if it is long before the loss, copy the disks first");
         if behind + gone > 0 {
             item(&format!(
                 "writes of any age and level in the {} chains without a copy in sync",

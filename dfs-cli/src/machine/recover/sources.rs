@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use dfs_common::config::NodeSection;
 use dfs_common::level::majority;
+use dfs_common::wire::members::Revoked;
 use dfs_common::{NodeName, Role};
 use dfs_crypto::CertificateAuthority;
 
@@ -67,6 +68,25 @@ impl Survivor {
         })
     }
 
+    /// A server that has moved away or was removed leaves its directory behind.
+    pub(super) fn forget_departed(&mut self, home: &Home, issues: &Revoked) -> Outcome<()> {
+        for (name, node) in home.servers()? {
+            let issue = config::read(&home.file_of(name))
+                .and_then(|it| it.credentials())
+                .map(|it| it.issue());
+            if !(node.data.exists() && issue.is_ok_and(|issue| Some(&issue) >= issues.get(&name))) {
+                self.local.remove(&name);
+            }
+        }
+        if !self.local.contains(&self.name) {
+            return Err(Failure::new(format!(
+                "{} was replaced, so its metadata is old; run this on another machine",
+                self.name
+            )));
+        }
+        Ok(())
+    }
+
     /// Those of the servers that are on this machine, or answer.
     pub(super) fn present(&self, servers: impl Iterator<Item = (NodeName, SocketAddr)>) -> Outcome<BTreeSet<NodeName>> {
         let others = servers.filter(|(name, _)| !self.local.contains(name)).collect();
@@ -106,7 +126,8 @@ pub(super) struct Keys {
 impl Keys {
     pub(super) fn find(home: &Home, survivor: &Survivor, arguments: &RecoverArgs) -> Outcome<Self> {
         let has_master = |node: &NodeSection| files::is_empty(&node.data.join("masters")).is_ok_and(|empty| !empty);
-        let server = own_server(home, Role::Keys)?.filter(|(_, node)| has_master(node));
+        let server =
+            own_server(home, Role::Keys)?.filter(|(name, node)| survivor.local.contains(name) && has_master(node));
         let (authority, source) = match (server, &arguments.key_backup) {
             _ if survivor.loaded.config.keys.is_empty() => (init::authority(&home.directory)?, KeySource::Clients),
             (Some((name, _)), None) => {

@@ -81,9 +81,10 @@ pub(crate) async fn census(shared: &Arc<Shared>) -> Result<Census> {
         );
     }
     for (&id, node) in &status.storage {
-        // It never returns, so others may have its address and its machine's name.
+        // Others may have the address and the machine's name of a node that never returns.
         let is_retiring = status.routing.nodes.get(&id).is_some_and(|info| info.is_retiring);
-        if node.alive || !is_retiring || !issues.contains_key(&id.into()) {
+        let is_gone = !node.alive && is_retiring && issues.contains_key(&id.into());
+        if !is_gone || dfs_chain::has_last_copy(&status.routing, id) {
             count(id.into(), node.address, node.alive);
         }
     }

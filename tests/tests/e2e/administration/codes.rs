@@ -77,6 +77,8 @@ prlimit --pid $(pid storage-2) --nofile=4096:4096; wait $writer; cleared RESOURC
 
 soon dfs health; config=$D/nodes/storage-3/node.toml; sed -i '/^\[node\]/a capacity_bytes = "200 MiB"' $config
 restart storage-3; survives STORAGE_FULL; sed -i /capacity_bytes/d $config; restart storage-3; cleared STORAGE_FULL
+soon dfs health; used=$(dfs status -o json | jq '.storage[2].used_bytes'); sed -i "/^\[node\]/a capacity_bytes = $((used * 100 / 85))" $config
+restart storage-3; raised STORAGE_NEARLY_FULL; sed -i /capacity_bytes/d $config; restart storage-3; cleared STORAGE_NEARLY_FULL
 
 stop meta-3; mkdir small; mount -t tmpfs -o size=400M,mode=700 none small
 sed -i "s|^data = .*|data = \"$L/small\"|" $D/nodes/meta-3/node.toml; serve $D/nodes/meta-3; soon dfs health
@@ -156,16 +158,18 @@ fn every_code_has_a_case() {
         domains,
         far,
         super::byzantine::SPARE,
+        super::byzantine::CONVERSION,
     ]
     .concat();
     let mut all: BTreeSet<_> = HealthCode::ALL.iter().copied().collect();
-    // These have tests of their own, below, in `liar` and in `acknowledged`.
+    // These have tests of their own, below, in `liar`, `releases` and `acknowledged`.
     all.retain(|code| {
         ![
             HealthCode::NodeUnheard,
             HealthCode::RemovedFilesOpen,
             HealthCode::NodeOutvoted,
             HealthCode::ChangesLost,
+            HealthCode::UpgradeOpen,
         ]
         .contains(code)
     });

@@ -133,7 +133,8 @@ fn everything_works(site: &Site) {
         site.sh("dfs keys rotate mnt/project --wait && dfs verify mnt/project");
     }
     site.sh("dfs audit export trail && dfs audit verify trail --ca data/credentials/ca.pem");
-    site.sh("dfs upgrade finalize --force");
+    let is_open = "(dfs health || true) | grep -c UPGRADE_OPEN";
+    site.sh(&format!("{is_open} && dfs upgrade finalize --force && ! {is_open}"));
     // What this program has written to the old directories opens too.
     site.sh("for at in alice bob site; do dfs umount $at; done && dfs dev down");
     site.up("");
