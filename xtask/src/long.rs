@@ -148,7 +148,7 @@ const ALL: &[Long] = &[
     },
     Long {
         name: "backups",
-        takes: "1 hour",
+        takes: "80 min",
         what: "a lost cluster and a failback through SeaweedFS; times and memory beside restic; both from conda-forge",
         run: |more| ignored_tests(&with(&["backups_at_length::"], more)),
     },
