@@ -96,12 +96,15 @@ impl<D: Default> Servers<D> {
     }
 
     /// Handles a hint that a server leads at this address, and returns the server's position. The
-    /// address is taken only if the known one is `doubted`; a new address ends the doubt.
+    /// address is taken at once if the known one is `doubted`, which ends the doubt, and otherwise
+    /// when that fails.
     pub fn learn(&mut self, id: MetaId, address: SocketAddr, doubted: impl FnOnce(&D) -> bool) -> Option<usize> {
         let at = self.position(id)?;
         let server = &mut self.all[at];
         if doubted(&server.doubt) && server.at.learn(address) {
             server.doubt = D::default();
+        } else {
+            server.at.hear(address);
         }
         Some(at)
     }

@@ -29,6 +29,8 @@ struct Doubt {
 #[derive(Debug)]
 pub(crate) struct LeaderSearch {
     servers: Servers<Doubt>,
+    /// The address in the last hint to each server.
+    hinted: BTreeMap<MetaId, SocketAddr>,
 }
 
 impl LeaderSearch {
@@ -36,6 +38,7 @@ impl LeaderSearch {
         let by_id: BTreeMap<_, _> = servers.into_iter().collect();
         Self {
             servers: Servers::new(by_id),
+            hinted: BTreeMap::new(),
         }
     }
 
@@ -56,7 +59,11 @@ impl LeaderSearch {
     /// Handles a hint that a server leads at this address. If the server has just failed where it
     /// was expected, or what answers there does not lead, the new address is tried.
     pub(crate) fn learn(&mut self, id: MetaId, address: SocketAddr, now_ms: u64) {
-        let doubted = |doubt: &Doubt| doubt.suspect_until_ms.max(doubt.denied_until_ms) > now_ms;
+        // With two dead addresses, the first hint comes long after the failure.
+        let is_news = self.hinted.insert(id, address) != Some(address);
+        let doubted = |doubt: &Doubt| {
+            doubt.suspect_until_ms.max(doubt.denied_until_ms) > now_ms || (is_news && doubt.suspect_until_ms > 0)
+        };
         self.servers.learn(id, address, doubted);
     }
 
@@ -137,6 +144,16 @@ mod tests {
 
     fn three() -> LeaderSearch {
         LeaderSearch::new((1..=3_u16).map(|n| (MetaId(u64::from(n)), address(n))))
+    }
+
+    #[test]
+    fn one_right_address_is_enough_however_slowly_the_others_fail() {
+        let at = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let mut search = LeaderSearch::new((1..=3).map(|id| (MetaId(id.into()), at(id))));
+        search.failed(MetaId(1), 1_000);
+        search.failed(MetaId(2), 2_000);
+        search.not_leader(MetaId(3), Some((MetaId(1), at(9))), 2_001);
+        assert_eq!(search.current(), Some((MetaId(1), at(9))));
     }
 
     #[test]

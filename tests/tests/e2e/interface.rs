@@ -13,7 +13,7 @@ use dfs_tests::{DevCluster, Finished, run};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
-const HEALTHY: [(&str, &str); 73] = [
+const HEALTHY: [(&str, &str); 74] = [
     ("acl check", "--as alice mnt/project/plan"),
     ("acl explain", "--as alice mnt/project/plan"),
     ("acl get", "mnt/project/plan"),

@@ -73,7 +73,7 @@ async fn harm(
     let is_clone = file
         .file
         .as_ref()
-        .is_some_and(|it| it.layers.visible().into_iter().next().is_some());
+        .is_some_and(|it| it.layers.visible().next().is_some());
     let has_old_chain =
         places.iter().any(|it| record.old_chains.contains(&it.chain.id)) || (is_clone && !record.old_chains.is_empty());
     let is_recent = record
