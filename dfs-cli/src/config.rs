@@ -130,7 +130,7 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
         ])
         .find(|path| path.exists());
     match found {
-        Some(path) => read(&path),
+        Some(path) => read(&path).map(with_moves_of_servers),
         None if storage_file(Path::new(SYSTEM_DIRECTORY)).is_some() => Err(Failure::usage(
             "this machine has only disks, and can only ask for health and status; administer on a machine with a key \
              server. To mount here, run dfs client token there, and join with that",
@@ -139,6 +139,30 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
             "no cluster is known here; name its file with --cluster FILE or DFS_CLUSTER, put it into {SYSTEM_DIRECTORY}, or start one: dfs bootstrap, or for a trial dfs dev up MOUNTPOINT"
         ))),
     }
+}
+
+/// In Byzantine mode, a file needs two right addresses to learn the others, and three joins leave
+/// the first machine with one. Its servers have followed each move.
+fn with_moves_of_servers(mut loaded: Loaded) -> Loaded {
+    if !(loaded.config.byzantine && loaded.config.follow_moves) {
+        return loaded;
+    }
+    let changed = |file: &Path| file.metadata().and_then(|it| it.modified()).ok();
+    let nodes = std::fs::read_dir(loaded.path.with_file_name("nodes"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let files = nodes.map(|entry| entry.path().join("node.toml"));
+    let later = files
+        .filter(|it| changed(it) > changed(&loaded.path) && node_as_written(it).is_some_and(|node| !node.stand_in));
+    if let Some(Ok(newest)) = later.max_by_key(|it| changed(it)).map(|it| read(&it)) {
+        for (server, at) in newest.config.servers() {
+            // For mounts. This command works without it.
+            let _ = move_server(&loaded.path, server, &at);
+            loaded.config.set_address(server, at);
+        }
+    }
+    loaded
 }
 
 /// The configuration of the newest storage node in a machine's directory.

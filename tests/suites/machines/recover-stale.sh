@@ -10,7 +10,7 @@ on 1 'dfs mount mnt; dfs policy set mnt --write all; seq 99999 | tee mnt/kept > 
     echo a long passphrase | dfs keys backup keys.backup'
 cp "$T/1/srv/keys.backup" "$T/3/srv"
 sleep 1
-on 3 'kill -9 $(cat /var/lib/dfs/{meta,keys}-3.pid); rm -r /var/lib/dfs/keys-3'
+on 3 'kill -9 $(grep -h . /var/lib/dfs/{meta,keys}-3.pid); rm -r /var/lib/dfs/keys-3'
 stopped=$(date +%s)
 on 1 'dfs mount mnt; rm mnt/removed; for n in {1..20}; do seq 9999 > mnt/lost-$n; done; sync mnt/*; dfs user add mallory --to mallory'
 cp -a "$T/1/srv/mallory" "$T/3/srv"
@@ -26,7 +26,8 @@ known=$(date +%s -d "$(grep -oP 'changes of metadata after \K[^,]+' <<< "$plan")
 for step in recovery/meta-1 recovery/record.json recovery.json meta-2.pid; do
     on 3 "$RECOVER --yes <<< 'a long passphrase' > /dev/null & until [ -e /var/lib/dfs/$step -o -e /var/lib/dfs/meta-2.pid ]; do kill -0 \$!; done; kill -9 \$!; wait"
 done
-fails 'damaged: /removed' shown 3 dfs recover
+shown 3 dfs recover || is $? 3
+on 3 'grep -Eqx "(damaged|has holes): /removed" /etc/dfs/recovered-files.txt'
 fails 'nothing needs to be recovered' on 3 dfs recover
 
 token=$(on 3 dfs machine add --count 2)

@@ -25,7 +25,7 @@ fails 'nothing is changed' on "$S" 'echo no | dfs recover > /dev/null'
 began=$(now_ms)
 shown "$S" 'echo yes | dfs recover'
 echo "the recovery took $(($(now_ms) - began)) ms"
-on "$S" 'grep -qx "may be old: /records-0" /etc/dfs/recovered-files.txt'
+for line in 'may be old: /v/f' 'has holes: /records-0'; do on "$S" "grep -qx '$line' /etc/dfs/recovered-files.txt"; done
 up 9
 on 9 'dfs mount mnt; python3 records.py check mnt written'
 is "$(on "$S" 'dfs mount --cluster alice/cluster.toml mnt; cat mnt/v/{.snapshots/first/,}f | xargs; dfs umount mnt')" 'before after'

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use dfs_client::{AdminClient, Keys};
 use dfs_common::config::ClusterConfig;
+use dfs_common::units::blocks_for;
 use dfs_common::wire::namespace::{Attributes, ENTRIES_MAX, FileKind, NamespaceAnswer, NamespaceRead};
 use dfs_common::{ErrorCode, InodeId, RetryClass};
 use dfs_crypto::Keyring;
@@ -31,6 +32,8 @@ enum Harm {
     /// A node that has it does not answer, or no copy is left.
     Unreadable,
     MayBeOld,
+    /// Data that a lost change has removed or moved looks like a hole.
+    HasHoles,
 }
 
 pub(super) struct Counts {
@@ -38,7 +41,7 @@ pub(super) struct Counts {
     pub(super) unreadable: u64,
 }
 
-const WORDS: [&str; 3] = ["damaged", "unreadable", "may be old"];
+const WORDS: [&str; 4] = ["damaged", "unreadable", "may be old", "has holes"];
 
 async fn harm(
     client: &AdminClient,
@@ -65,7 +68,16 @@ async fn harm(
         return Ok(Some(Harm::Unreadable));
     }
     match client.verify_file(file, keys).await {
-        Ok(report) if report.is_sound() => {}
+        Ok(report) if report.is_sound() => {
+            let chunk_bytes = file.file.as_ref().map_or(0, |it| u64::from(it.layout.chunk_size_bytes));
+            let expected = places.iter().map(|place| {
+                let rest = file.length_bytes.saturating_sub(u64::from(place.index.0) * chunk_bytes);
+                blocks_for(rest.min(chunk_bytes)) * place.chain.serving().count() as u64
+            });
+            if report.replicas.values().map(|it| it.blocks).sum::<u64>() < expected.sum() {
+                return Ok(Some(Harm::HasHoles));
+            }
+        }
         Err(error) if error.retry_class() != RetryClass::Fatal => return Err(error),
         _ => return Ok(Some(Harm::Damaged)),
     }
@@ -148,7 +160,7 @@ pub(super) async fn list(client: &AdminClient, config: &ClusterConfig, record: &
             .mode(0o600)
             .open(to)?,
     );
-    let (mut walk, mut counts, mut checked) = (Walk(vec![(InodeId::ROOT, Vec::new(), 0)]), [0_u64; 3], 0);
+    let (mut walk, mut counts, mut checked) = (Walk(vec![(InodeId::ROOT, Vec::new(), 0)]), [0_u64; 4], 0);
     let (progress, inodes) = (
         dfs_console::Progress::new("checking files"),
         client.status().await?.inodes,
@@ -174,9 +186,10 @@ pub(super) async fn list(client: &AdminClient, config: &ClusterConfig, record: &
     drop(progress);
     list.flush()?;
     list.get_ref().sync_all()?;
-    let [damaged, unreadable, old] = counts;
+    let [damaged, unreadable, old, holed] = counts;
     output::paragraph(&format!(
-        "Of {checked} files, {damaged} are damaged, {unreadable} unreadable, and {old} may be old. {} lists them all.",
+        "Of {checked} files, {damaged} are damaged, {unreadable} unreadable, {old} may be old, and \
+         {holed} have holes. {} lists them all.",
         to.display()
     ));
     for line in shown {
