@@ -9,6 +9,7 @@ new() {
     mkdir -p "$T/$1/srv/disk1"
     mount -t tmpfs -o size=1G,mode=755 none "$T/$1/srv/disk1"
     up "$1"
+    install "$1"
 }
 
 scrap() {
@@ -78,6 +79,8 @@ judge() {
 
 start() { is_on "$1" || up "$1"; roughly "$1" dfs machine start; }
 
+remove_fillers() { rm -f "$T"/*/srv/disk1/filler; on 9 rm -f mnt/filler; }
+
 # Does what the first finding says, until health is ok.
 heal() {
     local end=$((SECONDS + 180)) health remedy n
@@ -89,7 +92,7 @@ heal() {
         *"is lost: dfs machine replace m$LOST") replace "${remedy##*: }"; LOST=none ;;
         *'dfs machine start'*'dfs machine replace m'*) start "$n" ;;
         'start metadata servers'*) for n in "${MEMBERS[@]}"; do [ "$n" = "$LOST" ] || start "$n"; done ;;
-        'remove files'*) rm -f "$T"/*/srv/disk1/filler ;;
+        'remove files'*) remove_fillers ;;
         'repair that link'*) slow "$VICTIM" 0 ;;
         esac
         sleep .3
@@ -126,7 +129,9 @@ step() {
     outage) off "$VICTIM" "$(admin)"; judge degraded ;;
     fill)
         fallocate -l "$(df --output=avail -B1 "$T/$VICTIM/srv/disk1" | tail -n 1 | awk '{print $1 - 4194304}')" "$T/$VICTIM/srv/disk1/filler"
-        judge degraded ;;
+        # The store has room of its own.
+        on 9 dd if=/dev/zero of=mnt/filler bs=1M count=200 conv=fsync status=none || true
+        judge ok ;;
     slow) slow "$VICTIM" $((RANDOM % 100 + 20)); sleep 2; judge ok; slow "$VICTIM" 0 ;;
     esac
 }
@@ -143,6 +148,7 @@ for number in $(seq "$2"); do
     echo "step $number after $SECONDS s: $kind m$VICTIM"
     step "$kind"
     heal
+    remove_fillers
     PATIENCE=15 soon works
 done
 on 9 'dfs umount mnt; dfs mount mnt; for n in {1..20}; do cmp sample mnt/kept-$n; done'

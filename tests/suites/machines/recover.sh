@@ -39,6 +39,7 @@ done
 for server in "${returned[@]}"; do wait "$server"; done
 fails 'No server is left here' on $A dfs machine start
 fails 'goes on elsewhere' on $A dfs recover --yes
+on "$S" cat /etc/dfs/cluster.toml | on $B 'cat > /etc/dfs/cluster.toml'
 fails revoked on $B dfs machine add
 off $B
 

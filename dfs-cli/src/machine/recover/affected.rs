@@ -74,7 +74,7 @@ async fn harm(
                 let rest = file.length_bytes.saturating_sub(u64::from(place.index.0) * chunk_bytes);
                 blocks_for(rest.min(chunk_bytes)) * place.chain.serving().count() as u64
             });
-            if report.replicas.values().map(|it| it.blocks).sum::<u64>() < expected.sum() {
+            if report.replicas.values().map(|it| it.blocks).sum::<u64>() < expected.sum::<u64>() {
                 return Ok(Some(Harm::HasHoles));
             }
         }

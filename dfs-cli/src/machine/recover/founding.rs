@@ -109,13 +109,10 @@ impl Founder<'_> {
         let here = self.cluster.servers().find(|(name, _)| *name == self.survivor.name);
         let (_, here) = here.context("the metadata server is not in its own configuration")?;
         let own = own_server(self.home, role)?;
-        let mut names: Vec<_> = self
-            .cluster
-            .servers()
-            .map(|(name, _)| name)
-            .filter(|it| it.role == role)
-            .collect();
-        names.sort_by_key(|name| own.as_ref().is_none_or(|(own, _)| own != name));
+        let mut group: Vec<_> = self.cluster.servers().filter(|(name, _)| name.role == role).collect();
+        // Others still look for the same server here, even if its directory is lost.
+        let is_other = |name| own.as_ref().is_none_or(|(own, _)| *own != name);
+        group.sort_by_key(|(name, at)| (is_other(*name), at.address.ip() != here.address.ip()));
         let usual = here.address.port().saturating_add(2 * PORTS_A_ROLE);
         let (first, stopped) = (own.map_or(usual, |(_, node)| node.listen.port()), self.home.servers()?);
         let is_free = |&port: &u16| {
@@ -125,13 +122,13 @@ impl Founder<'_> {
                 && UdpSocket::bind(here.with_port(port).to_bind()).is_ok()
         };
         let mut ports = std::iter::once(first).chain((first..=u16::MAX).skip(1).filter(is_free));
-        let place = |name| {
+        let place = |(name, _)| {
             let port = ports
                 .next()
                 .with_context(|| format!("no port can be used at {}", here.address.ip()))?;
             Ok((name, here.with_port(port)))
         };
-        names.into_iter().map(place).collect()
+        group.into_iter().map(place).collect()
     }
 
     /// A new server has the settings of the one that stays, and above all its wrapper.
