@@ -49,7 +49,7 @@ fails 'not for that node' on $A dfs join "$(on "$S" dfs machine replace m$A)" --
 shown $A dfs join "$(shown "$S" dfs machine add)" --disk disk2
 PATIENCE=120 soon is_spread "$S"
 echo "healthy after $(($(now_ms) - began)) ms"
-says recover on 4 dfs audit search --action recover
+says 'recover.*lost machines' on 4 dfs audit search --since 1h
 
 # The mount that has run all the time goes on, and so does the cluster without the survivor.
 soon on 8 'echo later > mnt/v/f; sync mnt/v/f'
