@@ -31,6 +31,9 @@ pub(crate) struct StatusView {
     pub(crate) inodes: u64,
     pub(crate) orphans: u64,
     pub(crate) findings: Vec<Finding>,
+    /// No leader was reached. That is an answer for health, and an error for `dfs status`.
+    #[serde(skip)]
+    unreached: Option<dfs_common::Error>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -257,6 +260,7 @@ pub(crate) fn view(status: &ClusterStatus) -> StatusView {
         sessions: status.sessions,
         inodes: status.inodes,
         orphans: status.orphans,
+        unreached: None,
         findings,
     }
 }
@@ -294,7 +298,7 @@ pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
             if answered.is_empty() && error.code != ErrorCode::NotLeader {
                 return Err(error.into());
             }
-            Ok(without_leader(&loaded, &answered))
+            Ok(without_leader(&loaded, &answered, error))
         }
         other => {
             let mut view = view(&other?);
@@ -305,7 +309,7 @@ pub(crate) async fn fetch(arguments: &ClusterArgs) -> Outcome<StatusView> {
     }
 }
 
-fn without_leader(loaded: &config::Loaded, answered: &BTreeSet<NodeName>) -> StatusView {
+fn without_leader(loaded: &config::Loaded, answered: &BTreeSet<NodeName>, error: dfs_common::Error) -> StatusView {
     let (mut findings, mut members) = (vec![Finding::no_leader()], Vec::new());
     for (id, address) in loaded.config.meta_addresses() {
         let (name, is_down) = (meta_name(id), !answered.contains(&id.into()));
@@ -342,12 +346,16 @@ fn without_leader(loaded: &config::Loaded, answered: &BTreeSet<NodeName>) -> Sta
         sessions: 0,
         inodes: 0,
         orphans: 0,
+        unreached: Some(error).filter(|it| it.code != ErrorCode::NotLeader),
         findings,
     }
 }
 
 pub(crate) fn show(arguments: &ShowArgs) -> Outcome {
     let view = runtime::block_on(fetch(&arguments.cluster))?;
+    if let Some(error) = view.unreached {
+        return Err(error.into());
+    }
     output::print(arguments.output, &view, || print_tables(&view))
 }
 

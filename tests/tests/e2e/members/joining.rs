@@ -83,6 +83,11 @@ fn storage_nodes_and_a_host_join_with_tokens_that_count_once() {
     thread::sleep(Duration::from_millis(1_200));
     refused(&join(&short, &other), "has expired");
 
+    eventually("a warning of the only metadata server", || {
+        it.admin(&["health"]).stdout.contains("MACHINE_ESSENTIAL")
+    });
+    let muted = it.admin(&["health", "mute", "MACHINE_ESSENTIAL", "--for", "1h"]);
+    let _ = muted.expect_ok("mute");
     eventually("three storage nodes", || it.admin(&["health"]).ok());
     let (config, mount) = (home.join("cluster.toml"), it.path("mnt"));
     fs::create_dir(&mount).unwrap();
