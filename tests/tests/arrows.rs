@@ -130,6 +130,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "dfs-planner",
             "dfs-health",
             "dfs-crypto",
+            "dfs-disk",
             "dfs-metrics",
             "dfs-tasks",
             "dfs-consensus",

@@ -119,6 +119,7 @@ fn break_it(status: &mut ClusterStatus, code: HealthCode) {
         HealthCode::DiskReplaced => node(status).replaced = vec![ChainId(1)],
         HealthCode::NodeDown => node(status).alive = false,
         HealthCode::NodeMaintenance => {
+            locate(status, &["a", "b", "c"]);
             node(status).alive = false;
             let info = NodeInfo {
                 id: StorageId(2),
