@@ -48,7 +48,7 @@ pub(super) async fn replace(name: &str, consent: Consent, token: &JoinTokenArgs)
     let loaded = config::find(&token.cluster)?;
     let client = loaded.connect_admin().await?;
     let known = client.status().await.map_err(|error| match error.code {
-        ErrorCode::NotLeader => {
+        ErrorCode::NotLeader | ErrorCode::Timeout | ErrorCode::Unreachable => {
             error.context("start the metadata servers, or if most are lost for good, run dfs recover")
         }
         _ => error,
