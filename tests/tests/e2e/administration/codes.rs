@@ -72,12 +72,12 @@ soon dfs health; inject storage-1 delay_enter=300000; tracer=$!; raised DISK_SLO
 ";
 
 const ROOM: &str = r#"
-prlimit --pid $(pid storage-2) --nofile=3:4096; write large 200M & writer=$!; raised RESOURCES_SHORT
+prlimit --pid $(pid storage-2) --nofile=3:4096; write large 275M & writer=$!; raised RESOURCES_SHORT
 prlimit --pid $(pid storage-2) --nofile=4096:4096; wait $writer; cleared RESOURCES_SHORT
 
-soon dfs health; config=$D/nodes/storage-3/node.toml; sed -i '/^\[node\]/a capacity_bytes = "200 MiB"' $config
+soon dfs health; config=$D/nodes/storage-3/node.toml; sed -i '/^\[node\]/a capacity_bytes = "256 MiB"' $config
 restart storage-3; survives STORAGE_FULL; sed -i /capacity_bytes/d $config; restart storage-3; cleared STORAGE_FULL
-soon dfs health; used=$(dfs status -o json | jq '.storage[2].used_bytes'); sed -i "/^\[node\]/a capacity_bytes = $((used * 100 / 85))" $config
+soon dfs health; sed -i '/^\[node\]/a capacity_bytes = "448 MiB"' $config
 restart storage-3; raised STORAGE_NEARLY_FULL; sed -i /capacity_bytes/d $config; restart storage-3; cleared STORAGE_NEARLY_FULL
 
 stop meta-3; mkdir small; mount -t tmpfs -o size=400M,mode=700 none small
