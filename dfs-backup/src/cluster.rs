@@ -308,15 +308,17 @@ impl Cluster {
                 name: name.clone(),
             })
             .collect();
-        let value = |(name, answer): (Vec<u8>, dfs_common::Result<NamespaceAnswer>)| match answer? {
-            NamespaceAnswer::Xattr(value) => Ok((name, value)),
-            _ => Err(unexpected()),
-        };
-        names
-            .into_iter()
-            .zip(self.client.read_uncached(&reads).await?)
-            .map(value)
-            .collect()
+        let mut values = BTreeMap::new();
+        for (name, answer) in names.into_iter().zip(self.client.read_uncached(&reads).await?) {
+            match answer {
+                Ok(NamespaceAnswer::Xattr(value)) => drop(values.insert(name, value)),
+                Ok(_) => return Err(unexpected()),
+                // A copy may have removed it meanwhile, through another name of the file.
+                Err(error) if error.code == ErrorCode::NoAttribute => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(values)
     }
 
     /// The pieces of a file that may have data, or that may differ from another state of it.

@@ -97,7 +97,9 @@ impl Leaf<'_> {
         facts.is_related = history != History::Unrelated;
         facts.is_claimed = anchor.is_none() && !pass.links.claim(present, wanted);
         let change = pass.access(wanted, (present.id, &present.access), &self.work.parent.above);
-        facts.has_other_access = change.is_some();
+        let is_accepted =
+            pass.options.action == Action::Check && plan::suits_another_name(wanted, &present.access, &pass.outside);
+        facts.has_other_access = change.is_some() && !is_accepted;
         Ok(facts)
     }
 

@@ -229,5 +229,11 @@ pub(crate) fn access(
     }
 }
 
+/// Whether a copy through another name of the file may have left it this list. A file without one
+/// gets none or that of `outside`, depending on the directory in which the copy meets it first.
+pub(crate) fn suits_another_name(wanted: &Inode, present: &Access, outside: &Above) -> bool {
+    wanted.has_other_names() && wanted.access.is_none() && [None, list(&outside.present)].contains(&list(present))
+}
+
 #[cfg(test)]
 mod tests;

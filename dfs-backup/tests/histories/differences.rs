@@ -16,7 +16,7 @@ fn is_modified(before: &Entry, after: &Entry) -> bool {
             own.attributes,
             own.content,
             mtime,
-            own.access.filter(|_| it.has_own_list),
+            own.access.filter(|_| it.guard == Some(it.inode)),
         )
     };
     state(before) != state(after)

@@ -11,6 +11,7 @@
 
 mod changes;
 mod differences;
+mod directed;
 mod servers;
 mod steps;
 mod storage;
@@ -19,7 +20,7 @@ mod world;
 
 use dfs_common::planted::{Bug, plant};
 
-use self::steps::{Change, Step};
+use self::steps::Step;
 use self::world::World;
 
 /// Each history starts dozens of clients, whose tables the system's allocator would map anew.
@@ -78,50 +79,6 @@ fn restores_and_standbys_equal_their_backups_after_any_history() {
         searches.into_iter().flat_map(|search| search.join().unwrap()).collect()
     });
     assert!(failed.is_empty(), "{}", failed.join("\n\n"));
-}
-
-#[test]
-fn the_policy_of_a_symlink_is_no_difference() {
-    let steps = [
-        Step::Change(Change::Symlink(0, 'b')),
-        Step::Snapshot(0),
-        Step::Change(Change::Policy(0, "write_level", "ALL")),
-        Step::RollBack(60),
-    ];
-    run(1, &steps).unwrap();
-}
-
-#[test]
-fn an_unchanged_entry_inherits_again_when_its_directory_loses_its_list() {
-    // Picks 1 and 3 are the root and `/a`, which is backed up. On the standby, 3 is `/a/b`.
-    let list = Some("everyone=all");
-    let steps = [
-        Step::Change(Change::Access(1, list)),
-        Step::Change(Change::Mkdir(0, 'a')),
-        Step::Change(Change::Mkdir(1, 'b')),
-        Step::Change(Change::Access(3, list)),
-        Step::Tamper(Change::Access(3, list)),
-        Step::Change(Change::Access(3, None)),
-        Step::Backup,
-    ];
-    run(0, &steps).unwrap();
-}
-
-#[test]
-fn a_backup_follows_a_list_that_an_entry_inherits_from_outside_its_volume() {
-    // Picks 241 and 881 are the root, and 290 is the volume.
-    let steps = [
-        Step::Change(Change::Access(241, Some("everyone=read"))),
-        Step::Change(Change::Volume(319, 'b')),
-        Step::Change(Change::Symlink(605, 'b')),
-        Step::Change(Change::Mkdir(596, 'a')),
-        Step::Change(Change::Access(290, Some("everyone=read"))),
-        Step::Backup,
-        Step::Backup,
-        Step::Change(Change::Access(881, Some("everyone=all"))),
-        Step::Backup,
-    ];
-    run(32_747, &steps).unwrap();
 }
 
 #[test]

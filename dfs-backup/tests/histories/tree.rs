@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use dfs_backup::Cluster;
-use dfs_client::OpenMode;
+use dfs_client::{Client, OpenMode, Seek};
 use dfs_common::wire::namespace::{Attributes, FileKind, NamespaceAnswer, NamespaceRead};
-use dfs_common::{InodeId, Timestamp, ValidName, VolumeId, VolumeLimits};
+use dfs_common::{FileHandleId, InodeId, Snapshot, Timestamp, ValidName, VolumeId, VolumeLimits};
 
 const BLOCK: usize = 4096;
 
@@ -28,7 +28,8 @@ pub struct Entry {
     pub inode: InodeId,
     pub is_directory: bool,
     pub volume: VolumeId,
-    pub has_own_list: bool,
+    /// The inode whose access list it has.
+    pub guard: Option<InodeId>,
     /// Whether the chains have a block of zeros of it.
     pub stores_zeros: bool,
 }
@@ -59,6 +60,15 @@ pub async fn list(cluster: &Cluster, top: InodeId) -> Vec<(String, InodeId, Vali
     all
 }
 
+async fn bytes_outside_holes(client: &Client, handle: FileHandleId) -> u64 {
+    let (mut end, mut bytes) = (0, 0);
+    while let Some(start) = client.seek(handle, end, Seek::Data).await.unwrap() {
+        end = client.seek(handle, start, Seek::Hole).await.unwrap().unwrap();
+        bytes += end - start;
+    }
+    bytes
+}
+
 async fn content(cluster: &Cluster, file: &Attributes) -> (String, bool) {
     let (client, mode) = (
         &cluster.client,
@@ -81,9 +91,12 @@ async fn content(cluster: &Cluster, file: &Attributes) -> (String, bool) {
             );
         }
     }
-    client.release(handle).unwrap();
+    // The allocated size is quick to get, but counts a block twice that a clone has overwritten.
+    let needed = ((blocks.len() + 1) * BLOCK) as u64;
     let stores_zeros = file.length_bytes > 2 * BLOCK as u64
-        && client.allocated_bytes(file).await.unwrap() > ((blocks.len() + 1) * BLOCK) as u64;
+        && client.allocated_bytes(file).await.unwrap() > needed
+        && bytes_outside_holes(client, handle).await > needed;
+    client.release(handle).unwrap();
     (format!("{} bytes {blocks:?}", file.length_bytes), stores_zeros)
 }
 
@@ -139,7 +152,7 @@ pub async fn read(cluster: &Cluster, top: InodeId) -> Tree {
             inode: it.inode,
             is_directory: it.kind == FileKind::Directory,
             volume: it.volume,
-            has_own_list: access.list.as_ref().is_some_and(|(guard, _)| *guard == it.inode),
+            guard: access.list.as_ref().map(|(guard, _)| *guard),
             stores_zeros,
             description: Description {
                 attributes: format!(
@@ -154,6 +167,19 @@ pub async fn read(cluster: &Cluster, top: InodeId) -> Tree {
             },
         };
         tree.insert(path, entry);
+    }
+    tree
+}
+
+/// Access lists above a volume apply to its snapshots as they are today.
+pub async fn with_present_outer_lists(cluster: &Cluster, snapshot: &Snapshot, before: &Tree) -> Tree {
+    let is_outer = |guard| snapshot.volume != VolumeId::DEFAULT && before.values().all(|it| it.inode != guard);
+    let mut tree = before.clone();
+    for entry in tree.values_mut().filter(|it| it.guard.is_some_and(is_outer)) {
+        let list = cluster
+            .client
+            .get_xattr(snapshot.inode(entry.inode), b"user.dfs.access");
+        entry.description.access = Some(String::from_utf8(list.await.unwrap()).unwrap());
     }
     tree
 }

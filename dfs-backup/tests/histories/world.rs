@@ -383,9 +383,10 @@ impl World {
                 let above = cluster.client.parent(snapshot.root).await.unwrap();
                 let outside = cluster.client.get_xattr(above, b"user.dfs.access").await.ok();
                 let outside = outside.map(|list| String::from_utf8(list).unwrap());
+                let wanted = tree::with_present_outer_lists(cluster, snapshot, before).await;
                 tree::compare(
                     "the restored snapshot",
-                    (before, outside.as_ref()),
+                    (&wanted, outside.as_ref()),
                     &self.tree_of(snapshot).await,
                 )
             }
