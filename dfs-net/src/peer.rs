@@ -5,7 +5,7 @@
 //! A deadline is time for the peer's work. If the peer is far away, its round trips come on top.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -85,9 +85,9 @@ pub(crate) struct PeerInner {
     pub(crate) batches: Batches,
     /// Waits for the death of the last process that was reached, while there are connections to it.
     watch: Mutex<Option<(Incarnation, JoinHandle<()>)>>,
-    /// The process has died. Until another one listens at its address, connection attempts fail at
-    /// once instead of waiting for a handshake.
-    gone: Arc<AtomicBool>,
+    /// The process has died. Until another one listens at its address, connection attempts fail after
+    /// at most this silence, instead of waiting for a handshake.
+    gone: Arc<Mutex<Option<Duration>>>,
 }
 
 impl Drop for PeerInner {
@@ -452,9 +452,9 @@ impl PeerInner {
         }
         let (there, me, gone) = (self.there.pinned(address), self.me, Arc::clone(&self.gone));
         let task = dfs_tasks::spawn(async move {
-            liveness::death(&there, me, met).await;
+            let silence = liveness::death(&there, me, met).await;
             tracing::debug!(peer = %there.name, address = %there.address(), "its process died");
-            gone.store(true, Ordering::Release);
+            *gone.lock() = Some(silence);
             for slot in slots {
                 slot.close("its process died", |other| other == met.process);
             }
@@ -475,13 +475,15 @@ impl PeerInner {
             if let Some(not_before) = not_before {
                 sleep_until(not_before).await;
             }
-            let deserted = gone.load(Ordering::Acquire) && liveness::is_deserted(there.address()).await;
-            let result = if deserted {
+            let silence = *gone.lock();
+            let result = if let Some(silence) = silence
+                && liveness::is_deserted(there.address(), silence).await
+            {
                 there.look_again();
                 let (peer, address) = (there.name, there.address());
                 Err(NetError::NobodyListens { peer, address })
             } else {
-                gone.store(false, Ordering::Release);
+                *gone.lock() = None;
                 there.connect(lane).await
             };
             // The check needs the slot's lock. When a higher issue becomes required at the same

@@ -1,18 +1,21 @@
 //! Finds out from the other host's kernel whether any process listens at an address.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use dfs_common::Backoff;
 use tokio::net::{TcpStream, UdpSocket};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::GREETING_TIMEOUT;
 
 /// A live process answers within this time, unless its host is very busy. In that case the host's
 /// kernel still accepts TCP connections.
-const SILENCE: Duration = Duration::from_millis(250);
+pub(super) const SILENCE: Duration = Duration::from_millis(250);
+
+/// Enough if the process has just closed its TCP connection: a firewall would have reset it.
+pub(super) const SILENCE_AFTER_CLOSE: Duration = Duration::from_millis(20);
 
 /// Pause before the second packet; it doubles for each further one. When a process ends, the kernel
 /// needs a moment to close all its sockets.
@@ -32,50 +35,40 @@ fn packet() -> [u8; PACKET_BYTES] {
     packet
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Answer {
-    /// Some QUIC server is there, not necessarily the expected one.
-    Somebody,
-    /// The kernel reports that no process has the port.
-    Nobody,
-    Silence,
-}
-
-async fn knock(address: SocketAddr) -> std::io::Result<Answer> {
+/// Sends packets until some QUIC server answers, not necessarily the expected one.
+async fn knock(address: SocketAddr) -> io::Result<()> {
     let socket = UdpSocket::bind(crate::transport::any_address_like(address)).await?;
     // Only a connected socket receives the port errors that the other kernel returns.
     socket.connect(address).await?;
-    let end = Instant::now() + SILENCE;
     let (mut next, mut pauses) = (Instant::now(), Backoff::new(AGAIN, SILENCE));
-    while Instant::now() < end {
+    loop {
         next += pauses.next_pause();
         let exchange = async {
             socket.send(&packet()).await?;
             socket.recv(&mut [0; 64]).await
         };
-        match timeout_at(next.min(end), exchange).await {
-            Ok(Ok(_)) => return Ok(Answer::Somebody),
-            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return Ok(Answer::Nobody),
-            Ok(Err(error)) => return Err(error),
-            Err(_) => {}
+        if let Ok(answer) = timeout_at(next, exchange).await {
+            return answer.map(drop);
         }
     }
-    Ok(Answer::Silence)
 }
 
-/// Whether no process listens at `address` any more. The other host's kernel must report that for
-/// UDP. If the network suppresses such reports and QUIC is silent, a refused TCP connection counts
-/// too. A firewall that rejects only one of the two protocols does not cause a false result.
-pub(crate) async fn is_deserted(address: SocketAddr) -> bool {
-    match knock(address).await {
-        Ok(Answer::Nobody) => true,
-        // If this process has no free descriptor or no route, the state is unknown.
-        Ok(Answer::Somebody) | Err(_) => false,
-        Ok(Answer::Silence) => {
-            let connecting = timeout(GREETING_TIMEOUT, TcpStream::connect(address)).await;
-            matches!(connecting, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
-        }
-    }
+/// Whether no process listens at `address` any more. The other host's kernel reports that for UDP,
+/// but Linux sends a host only six such reports, and then one a second. So a refused TCP connection
+/// counts too, after QUIC's `silence` and the round trip of that refusal. A firewall that rejects
+/// only TCP does not cause a false result.
+pub(crate) async fn is_deserted(address: SocketAddr, silence: Duration) -> bool {
+    let connect = async {
+        sleep(silence).await;
+        timeout(GREETING_TIMEOUT, TcpStream::connect(address)).await?.map(drop)
+    };
+    let answer = tokio::select! {
+        biased;
+        answer = knock(address) => answer,
+        answer = connect => answer,
+    };
+    // If this process has no free descriptor or no route, the state is unknown.
+    answer.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
 #[cfg(test)]
@@ -89,12 +82,13 @@ mod tests {
         // A process has the UDP port but does not answer, and a program listens on TCP. That does
         // not count as deserted.
         let listener = std::net::TcpListener::bind(address).unwrap();
-        assert!(!is_deserted(address).await);
+        assert!(!is_deserted(address, SILENCE).await);
+        assert!(!is_deserted(address, SILENCE_AFTER_CLOSE).await);
         drop(listener);
-        assert!(is_deserted(address).await, "silent, and refused on TCP");
+        assert!(is_deserted(address, SILENCE).await, "silent, and refused on TCP");
         drop(socket);
         let began = Instant::now();
-        assert!(is_deserted(address).await);
+        assert!(is_deserted(address, SILENCE).await);
         assert!(began.elapsed() < SILENCE);
     }
 }

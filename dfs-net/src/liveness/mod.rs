@@ -16,6 +16,7 @@ mod knock;
 mod listener;
 mod watchers;
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use dfs_common::wire::{Introduction, WatchKey};
@@ -26,6 +27,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) use self::knock::is_deserted;
+use self::knock::{SILENCE, SILENCE_AFTER_CLOSE};
 pub(crate) use self::listener::{Watched, attend};
 use crate::connect::There;
 
@@ -56,14 +58,16 @@ fn keep_alive(stream: &TcpStream) {
 
 /// Result of one attempt to hold a connection.
 enum Held {
-    For(Duration),
+    /// The other side has closed it after this time, as a kernel does when a process ends.
+    Closed(Duration),
+    Broken(Duration),
     /// The process at the port is not the one that issued the key.
     Stranger,
     Nobody,
 }
 
-async fn hold(there: &There, me: NodeName, key: &WatchKey) -> Held {
-    let Ok(Ok(mut stream)) = timeout(GREETING_TIMEOUT, TcpStream::connect(there.address())).await else {
+async fn hold(address: SocketAddr, me: NodeName, key: &WatchKey) -> Held {
+    let Ok(Ok(mut stream)) = timeout(GREETING_TIMEOUT, TcpStream::connect(address)).await else {
         return Held::Nobody;
     };
     keep_alive(&stream);
@@ -74,23 +78,32 @@ async fn hold(there: &There, me: NodeName, key: &WatchKey) -> Held {
     let since = Instant::now();
     // No more data is ever sent, so `read` returns only when the connection ends, for whatever
     // reason.
-    let _ = stream.read(&mut [0; 1]).await;
-    Held::For(since.elapsed())
+    match stream.read(&mut [0; 1]).await {
+        Ok(0) => Held::Closed(since.elapsed()),
+        _ => Held::Broken(since.elapsed()),
+    }
 }
 
-/// Returns when the process described by `met` is certainly dead. May never return.
-pub(crate) async fn death(there: &There, me: NodeName, met: Introduction) {
-    let mut pauses = HOLD_PAUSES;
+/// Returns when the process described by `met` is certainly dead, with the silence that suffices
+/// for [`is_deserted`] at its address. May never return.
+pub(crate) async fn death(there: &There, me: NodeName, met: Introduction) -> Duration {
+    let (mut pauses, mut closed) = (HOLD_PAUSES, None);
     loop {
-        let held = hold(there, me, &met.watch_key).await;
-        if matches!(held, Held::For(lasted) if lasted >= SHORT_LIVED) {
+        let held = hold(there.address(), me, &met.watch_key).await;
+        if matches!(held, Held::Closed(lasted) | Held::Broken(lasted) if lasted >= SHORT_LIVED) {
             pauses.reset();
         }
-        if is_deserted(there.address()).await {
-            return;
+        if matches!(held, Held::Closed(_)) {
+            closed = Some(Instant::now());
+        }
+        // The kernel may close the listener a moment later than the connection.
+        let just_closed = closed.filter(|at| at.elapsed() < SILENCE);
+        let silence = just_closed.map_or(SILENCE, |_| SILENCE_AFTER_CLOSE);
+        if is_deserted(there.address(), silence).await {
+            return silence;
         }
         if matches!(held, Held::Stranger) && there.meet().await.is_ok_and(|(now, _)| now.process != met.process) {
-            return;
+            return silence;
         }
         sleep(pauses.next_pause()).await;
     }
@@ -108,5 +121,30 @@ pub(crate) async fn death_of(there: &There, me: NodeName, expected: Option<Incar
     };
     if expected.is_none_or(|expected| expected == met.process) {
         death(&there.pinned(address), me, met).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dfs_common::Role;
+
+    use super::greeting::WatchSecret;
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reset_does_not_pass_for_the_end_of_a_process() {
+        let (me, secret) = (NodeName::new(Role::Client, 7), WatchSecret::draw().unwrap());
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let ended = async |linger| {
+            let watched = async {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                greeting::receive(&mut stream, &secret).await.unwrap();
+                sockopt::set_socket_linger(&stream, linger).unwrap();
+            };
+            let key = secret.key_of(me);
+            tokio::join!(hold(listener.local_addr().unwrap(), me, &key), watched).0
+        };
+        assert!(matches!(ended(None).await, Held::Closed(_)));
+        assert!(matches!(ended(Some(Duration::ZERO)).await, Held::Broken(_)));
     }
 }
