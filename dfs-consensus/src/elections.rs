@@ -79,6 +79,8 @@ pub(super) struct Elections {
     resigned: Option<Instant>,
     /// `Last` while this server's disk is nearly full, so that servers with room go first.
     turn: Turn,
+    /// A server that cannot follow this leader, because its log is older than this one's.
+    behind: Option<u64>,
     /// Earliest time of the next attempt, after an earlier one.
     rest: Option<Instant>,
     /// Attempts since this server last heard a leader.
@@ -101,6 +103,7 @@ impl Elections {
             is_dead: false,
             resigned: None,
             turn: Turn::ByRank,
+            behind: None,
             rest: None,
             attempts: 0,
             saving: Duration::ZERO,
@@ -148,6 +151,7 @@ impl Elections {
     /// Records that there is a leader.
     pub(super) const fn ended(&mut self) {
         self.attempts = 0;
+        self.behind = None;
         self.saving = Duration::ZERO;
     }
 
@@ -204,6 +208,14 @@ impl Elections {
         self.turn = turn;
     }
 
+    /// Records that a server with an older log has asked to stand. In a group of three it cannot
+    /// win without this one, which therefore takes its turn.
+    pub(super) fn refused(&mut self, candidate: u64) {
+        if self.members.len() == 3 {
+            self.behind = Some(candidate);
+        }
+    }
+
     /// How many of the others stand before this server. The missing leader is not one of them.
     fn rank(&self) -> u64 {
         let before = self.members.range(..self.me);
@@ -211,7 +223,8 @@ impl Elections {
             Turn::ByRank => 0,
             Turn::Last => self.members.len(),
         };
-        (before.filter(|&&member| self.leader != Some(member)).count() + others) as u64
+        let may_win = |member: &&u64| ![self.leader, self.behind].contains(&Some(**member));
+        (before.filter(may_win).count() + others) as u64
     }
 
     /// When to ask the others whether to stand. `chance` is a random number.
@@ -223,6 +236,8 @@ impl Elections {
         };
         let wait_ms = match self.members.len() {
             1 => 0,
+            // All know who is missing, so their ranks differ.
+            _ if self.is_dead => silence_ms + self.rank() * STEP_MS,
             _ => silence_ms + self.rank() * STEP_MS + chance % JITTER_MS,
         };
         let mut due = self.heard + Duration::from_millis(wait_ms);
@@ -329,6 +344,17 @@ mod tests {
         second.heard(1, 5, at(start, 10 + MUTE_MS));
         assert_eq!(second.may_stand_in_ms(at(start, 20 + MUTE_MS)), None);
         assert_eq!(second.due(0), at(start, 10 + MUTE_MS + SILENCE_MS));
+    }
+
+    #[test]
+    fn a_server_takes_the_turn_of_one_with_an_older_log() {
+        let start = Instant::now();
+        let mut third = server(3, start);
+        third.died(1);
+        third.refused(2);
+        assert_eq!(third.due(39), at(start, LEASE_MS + MARGIN_MS));
+        third.heard(1, 6, start);
+        assert_eq!(third.due(0), at(start, SILENCE_MS + STEP_MS), "only in that election");
     }
 
     #[test]

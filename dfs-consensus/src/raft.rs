@@ -417,6 +417,9 @@ impl Consensus for RaftConsensus {
                 // A candidate that cannot win would still end the election of one that can. Servers
                 // of earlier versions do not say where their log ends.
                 let is_behind = !body.is_empty() && self.log.state().1 > dfs_common::codec::decode(body)?;
+                if is_behind {
+                    self.elections.lock().refused(from.0);
+                }
                 let answer = self.elections.lock().may_stand_in_ms(Instant::now());
                 dfs_common::codec::encode(&(answer.filter(|_| !leads && !is_behind), wall_clock()))
             }
