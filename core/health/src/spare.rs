@@ -62,6 +62,8 @@ fn group(status: &ClusterStatus, role: Role) -> Vec<(NodeName, bool)> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     Majority(Role),
+    /// The same in a group of one or two, which no other placement helps.
+    SmallGroup(Role),
     /// So many chains take no writes.
     Chains(usize),
 }
@@ -77,7 +79,10 @@ impl Loss {
         [Role::Meta, Role::Keys]
             .into_iter()
             .find(lacks_majority)
-            .map(Self::Majority)
+            .map(|role| match group(status, role).len() {
+                3.. => Self::Majority(role),
+                _ => Self::SmallGroup(role),
+            })
     }
 
     #[must_use]
@@ -97,6 +102,9 @@ impl Loss {
                 "let another machine take one of them: dfs machine add, then dfs join TOKEN --disk DIR on a new \
                  machine, or dfs join TOKEN --no-disk on one that has only disks"
             }
+            Self::SmallGroup(_) => {
+                "a group cannot grow: move the files to a cluster of three machines; see: dfs bootstrap --help"
+            }
             Self::Chains(_) => "give three machines disks: dfs machine add, then dfs join TOKEN --disk DIR",
         }
     }
@@ -105,8 +113,10 @@ impl Loss {
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Majority(Role::Meta) => f.write_str("the metadata servers would have no majority"),
-            Self::Majority(_) => f.write_str("the key servers would have no majority"),
+            Self::Majority(Role::Meta) | Self::SmallGroup(Role::Meta) => {
+                f.write_str("the metadata servers would have no majority")
+            }
+            Self::Majority(_) | Self::SmallGroup(_) => f.write_str("the key servers would have no majority"),
             Self::Chains(count) => write!(f, "{count} chains could not be written"),
         }
     }

@@ -306,6 +306,19 @@ fn place(status: &mut ClusterStatus, role: Role, machines: &[&str]) {
 }
 
 #[test]
+fn nobody_is_told_to_spread_a_group_of_one() {
+    let mut status = healthy();
+    break_it(&mut status, HealthCode::MachineEssential);
+    let remedy = |status: &ClusterStatus| {
+        let mut found = findings(status).into_iter();
+        found.find(|it| it.code == HealthCode::MachineEssential).unwrap().remedy
+    };
+    assert!(remedy(&status).contains("dfs machine add"));
+    status.meta.retain(|&id, _| id == MetaId(1));
+    assert!(remedy(&status).contains("cannot grow"));
+}
+
+#[test]
 fn a_dead_machine_comes_before_its_consequences() {
     use HealthCode as C;
     use MemberState::{Offline, Serving, Syncing};
