@@ -68,7 +68,7 @@ fn chains(cluster: &ClusterArgs) -> Outcome<Vec<ChainView>> {
 
 fn list(show: &ShowArgs) -> Outcome {
     let chains = chains(&show.cluster)?;
-    output::print(show.output, &chains, || status::print_chains(&chains))
+    output::print(show.output, &chains, || super::tables::print_chains(&chains))
 }
 
 fn show_one(id: u32, show: &ShowArgs) -> Outcome {
@@ -76,7 +76,9 @@ fn show_one(id: u32, show: &ShowArgs) -> Outcome {
     let Some(chain) = chains.iter().find(|chain| chain.id == id) else {
         return Err(Failure::new(format!("there is no chain {id}; see: dfs chain list")));
     };
-    output::print(show.output, chain, || status::print_chains(std::slice::from_ref(chain)))
+    output::print(show.output, chain, || {
+        super::tables::print_chains(std::slice::from_ref(chain));
+    })
 }
 
 /// One update of `watch`.
@@ -121,11 +123,11 @@ async fn watch(show: &ShowArgs, interval: Duration, until: Until) -> Outcome {
                     start.elapsed().as_secs_f64(),
                     output::coloured(&view.health.to_string())
                 ));
-                status::print_chains(&view.chains);
+                super::tables::print_chains(&view.chains);
                 for resync in &view.resyncs {
                     let rate = rates.of(resync, Instant::now());
                     let rate = rate.map_or_else(String::new, |rate| format!(", {}/s", output::bytes(rate)));
-                    output::line(&format!("{}{rate}", status::resync_line(resync)));
+                    output::line(&format!("{}{rate}", super::tables::resync_line(resync)));
                 }
                 output::line("");
             }

@@ -153,7 +153,7 @@ fn print_findings(view: &StatusView) {
         output::line(&line);
     }
     for resync in view.resyncs.iter().take(RESYNCS_SHOWN) {
-        output::line(&format!("  {}", status::resync_line(resync)));
+        output::line(&format!("  {}", super::tables::resync_line(resync)));
     }
     if let Some(more @ 1..) = view.resyncs.len().checked_sub(RESYNCS_SHOWN) {
         output::line(&format!("  and {more} more: dfs resync status"));

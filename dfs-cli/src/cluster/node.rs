@@ -26,7 +26,7 @@ pub(crate) fn run(verb: &NodeVerb) -> Outcome {
             let client = status::connect(&show.cluster).await?;
             let nodes = status::view(&client.status().await?).storage;
             client.close().await;
-            output::print(show.output, &nodes, || status::print_storage(&nodes))
+            output::print(show.output, &nodes, || super::tables::print_storage(&nodes))
         }),
         NodeVerb::Show { name, show } => block_on(show_one(storage(name)?, show)),
         NodeVerb::Drain {
