@@ -212,7 +212,7 @@ const ALL: &[Long] = &[
     Long {
         name: "operations",
         takes: "1 hour",
-        what: "200 random operations and faults against health; dfs recover on each survivor; links that become slow",
+        what: "200 random operations and faults against health; dfs recover on each survivor; links that become slow; waits after kills",
         run: |more| ignored_tests(&with(&["machines::operations_"], more)),
     },
     Long {

@@ -17,6 +17,8 @@ sleep "$2"
 began=$(now_ms)
 off "$old"
 PATIENCE=30 soon holds $ASKED '.meta.leader != null'
-echo "at $1 ms, a new leader has answered after $(($(now_ms) - began)) ms"
+took=$(($(now_ms) - began))
+echo "at $1 ms, a new leader has answered after $took ms"
+((took <= 10000))
 soon on $ASKED dfs mount mnt
 on $ASKED 'echo far > mnt/f; sync mnt/f'

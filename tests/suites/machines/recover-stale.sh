@@ -35,7 +35,7 @@ for n in 4 5; do on $n dfs join "$token" --disk disk1; done
 on 3 'dfs mount mnt; cmp <(seq 99999) mnt/kept; rm mnt/removed; [ $(ls mnt) = kept ]'
 # Neither the chunks of lost files nor a lost user's certificate may fit anything new.
 on 3 'for n in {1..20}; do echo $n > mnt/new-$n; truncate -s 40000 mnt/new-$n; done; sync mnt/*; dfs user add carol --to carol'
-fails . on 3 'mkdir other; dfs mount --cluster mallory/cluster.toml other'
+fails 'does not exist' on 3 'mkdir other; dfs mount --cluster mallory/cluster.toml other'
 on 4 'dfs mount mnt; [ "$(cat mnt/new-{1..20} | tr -d "\0")" = "$(seq 20)" ]'
 PATIENCE=120 soon is_spread 3
 on 4 dfs verify mnt

@@ -66,6 +66,12 @@ fn operations_go_on_after_the_round_trip_has_jumped() {
 }
 
 #[test]
+#[ignore = "long: cargo xtask long operations"]
+fn operations_measure_30_kills_of_each_role() {
+    script("kills.sh 30");
+}
+
+#[test]
 fn host_names_are_resolved_again_and_ipv6_works() {
     script("names.sh");
 }
