@@ -43,6 +43,7 @@ pub use endpoint::Endpoint;
 pub use error::NetError;
 pub use guests::ask_as_guest;
 pub use leader::{GroupLeader, Redirect};
+pub use liveness::bars_new_connections;
 pub use pacing::{Class, transfer_cost};
 pub use peer::Peer;
 pub use renewal::{keep_renewed, renew};

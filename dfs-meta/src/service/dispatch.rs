@@ -76,7 +76,7 @@ async fn check_and_lead(
     request: MetaRequest,
     time: Duration,
 ) -> Result<MetaResponse> {
-    if !is_leader(shared, time).await {
+    if !is_leader(shared, time).await || (finds_successor(shared, peer, &request) && !status::has_majority(shared)) {
         return Err(not_leader());
     }
     let time = time.saturating_sub(ANSWER_RESERVE);
@@ -85,6 +85,14 @@ async fn check_and_lead(
         return Err(refused);
     }
     lead(shared, peer, request, time).await
+}
+
+/// Requests of idle mounts and gateways that need no quorum, and would keep them with a deposed
+/// leader. Storage nodes look for a successor themselves, since their heartbeats must not pause.
+fn finds_successor(shared: &Shared, peer: NodeName, request: &MetaRequest) -> bool {
+    shared.byzantine.is_none()
+        && peer.role != dfs_common::Role::Storage
+        && matches!(request, MetaRequest::Routing { .. } | MetaRequest::Gateway(_))
 }
 
 /// Whether this server leads. Waits briefly if it is elected but not ready yet.

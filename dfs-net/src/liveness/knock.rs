@@ -71,6 +71,15 @@ pub(crate) async fn is_deserted(address: SocketAddr, silence: Duration) -> bool 
     answer.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
+/// Whether the first packet of a new connection gets no answer from `address`.
+pub async fn bars_new_connections(address: SocketAddr) -> bool {
+    match timeout(GREETING_TIMEOUT, knock(address)).await {
+        Ok(Ok(())) => false,
+        Ok(Err(error)) => matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::HostUnreachable),
+        Err(_) => true,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -26,6 +26,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::knock::bars_new_connections;
 pub(crate) use self::knock::is_deserted;
 use self::knock::{SILENCE, SILENCE_AFTER_CLOSE};
 pub(crate) use self::listener::{Watched, attend};

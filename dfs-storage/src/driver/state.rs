@@ -88,7 +88,7 @@ impl<C> Driver<C> {
     }
 
     /// Makes this node stop acknowledging for good. The next heartbeat reports the reason.
-    pub(super) fn set_fault(&self, shell: &impl Shell, reason: &str) {
+    pub(crate) fn set_fault(&self, shell: &impl Shell, reason: &str) {
         let mut fault = self.fault.lock();
         if fault.is_none() {
             tracing::error!(

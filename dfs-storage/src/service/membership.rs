@@ -1,16 +1,12 @@
 //! Keeps contact with the metadata group: heartbeats renew the lease, and a waiting request brings
 //! each new routing table at once.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use dfs_common::wire::Lane;
 use dfs_common::wire::audit::AuditRequest;
 use dfs_common::wire::meta::{DamageCount, HEARTBEAT_MS, MetaRequest, MetaResponse, Signs};
-use dfs_common::wire::storage::StorageRequest;
-use dfs_common::{Incarnation, RoutingTable, RoutingVersion, StorageId};
 use dfs_net::group::watch_routing;
 use dfs_net::names;
 use tokio::time::Instant;
@@ -24,14 +20,6 @@ const HEARTBEAT_DEADLINE: Duration = Duration::from_millis(500);
 
 /// Heartbeats in flight at a time: a lost one must not delay the next.
 const MAX_HEARTBEATS: usize = 4;
-
-/// How late a neighbour on a busy machine may answer and still count as heard, and how many
-/// questions to it may be in flight.
-const QUESTION_DEADLINE: Duration = Duration::from_secs(1);
-const MAX_QUESTIONS: usize = 10;
-
-/// Neighbours that are asked although they owe no answer. A node may have hundreds.
-const ALWAYS_ASKED: usize = 4;
 
 /// Between two questions for this node's own host name.
 const RESOLVE_EVERY: Duration = Duration::from_secs(5);
@@ -71,7 +59,13 @@ async fn beat(node: &Arc<Node>) {
     let (beat, heartbeat) = node.driver.heartbeat(node, observe(node));
     let request = MetaRequest::Heartbeat(heartbeat);
     match node.network.meta(&request, HEARTBEAT_DEADLINE).await {
-        Ok(MetaResponse::Heartbeat(answer)) => node.driver.obey(node, beat, answer),
+        Ok(MetaResponse::Heartbeat(answer)) => {
+            if !answer.lease {
+                let node = Arc::clone(node);
+                dfs_tasks::spawn(async move { node.network.look_for_successor().await });
+            }
+            node.driver.obey(node, beat, answer);
+        }
         Ok(MetaResponse::Failed(error)) if error.code == dfs_common::ErrorCode::Incompatible => {
             tracing::error!(%error, "the metadata group refuses this node");
         }
@@ -153,72 +147,6 @@ pub(crate) async fn follow_name(node: Arc<Node>, host: String) {
                 tracing::warn!(%error, "{host}, the name of this node, does not resolve; {present} stays in use");
             }
             _ => {}
-        }
-    }
-}
-
-/// The other members of this node's chains, beginning with the next by number.
-fn neighbours_in(table: &RoutingTable, me: StorageId) -> Vec<(StorageId, Incarnation)> {
-    let chains = table.chains.values().filter(|chain| chain.state_of(me).is_some());
-    let members: BTreeSet<_> = chains
-        .flat_map(|chain| &chain.members)
-        .map(|member| member.node)
-        .collect();
-    let others = members
-        .range(me..)
-        .chain(members.range(..me))
-        .filter(|&&other| other != me);
-    others
-        .filter_map(|&other| Some((other, table.nodes.get(&other)?.incarnation)))
-        .collect()
-}
-
-/// Regularly asks members of this node's chains for a sign of life: a few always, and the others
-/// while they owe an answer. A broken link between two nodes shows nowhere else, since both may
-/// still reach the metadata group.
-pub(crate) async fn neighbours(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_MS));
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
-    let mut under_way: BTreeMap<(StorageId, Incarnation), Arc<AtomicUsize>> = BTreeMap::new();
-    let mut all = (RoutingVersion(0), Vec::new());
-    loop {
-        tokio::select! {
-            () = node.stopping.cancelled() => return,
-            _ = ticks.tick() => {}
-        }
-        let table = node.routing();
-        if all.0 != table.version {
-            all = (table.version, neighbours_in(&table, node.id));
-        }
-        let overdue = node.network.overdue(Duration::from_millis(HEARTBEAT_MS / 2));
-        let asked = all
-            .1
-            .iter()
-            .enumerate()
-            .filter(|(at, (other, _))| *at < ALWAYS_ASKED || overdue.contains(other));
-        let neighbours: BTreeMap<StorageId, Incarnation> = asked.map(|(_, &neighbour)| neighbour).collect();
-        node.neighbours
-            .lock()
-            .ask(node.clock.now_ms(), &neighbours, HEARTBEAT_MS);
-        under_way.retain(|asked, _| neighbours.get(&asked.0) == Some(&asked.1));
-        for (other, process) in neighbours {
-            let asking = Arc::clone(under_way.entry((other, process)).or_default());
-            if asking.load(Ordering::Acquire) >= MAX_QUESTIONS {
-                continue;
-            }
-            asking.fetch_add(1, Ordering::AcqRel);
-            let (node, table) = (Arc::clone(&node), Arc::clone(&table));
-            dfs_tasks::spawn(async move {
-                let question = StorageRequest::NodeStatus;
-                let answer = node
-                    .network
-                    .storage(&table, other, Lane::Control, &question, &[], QUESTION_DEADLINE)
-                    .await;
-                if answer.is_ok() {
-                    node.neighbours.lock().answered(other, node.clock.now_ms());
-                }
-                asking.fetch_sub(1, Ordering::AcqRel);
-            });
         }
     }
 }

@@ -13,7 +13,9 @@ use dfs_common::timing::Link;
 use dfs_common::wire::Lane;
 use dfs_common::wire::meta::{MetaRequest, MetaResponse};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
-use dfs_common::{CertificateIssue, Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, StorageId};
+use dfs_common::{
+    CertificateIssue, Error, ErrorCode, MetaId, NodeName, Reason, Result, RoutingTable, RoutingVersion, StorageId,
+};
 use dfs_net::group::{Hedged, Servers, hedge};
 use dfs_net::{BoxFuture, Urgency};
 use parking_lot::Mutex;
@@ -53,6 +55,11 @@ pub(crate) trait Transport: Send + Sync + std::fmt::Debug {
     /// process dies.
     fn is_port_taken(&self) -> bool {
         false
+    }
+
+    /// Whether a new connection from another port would fail.
+    fn is_barred(&self, _address: SocketAddr) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(false))
     }
 
     /// The server that is farthest away, unless all are near.
@@ -132,6 +139,10 @@ impl NodeNetwork {
             network.meta.get_mut().forget_configured();
         }
         network
+    }
+
+    pub(crate) async fn is_barred(&self, address: SocketAddr) -> bool {
+        self.transport.is_barred(address).await
     }
 
     pub(crate) fn farthest(&self) -> Option<Link> {
@@ -241,6 +252,45 @@ impl NodeNetwork {
                 let deadline_ms = deadline.as_millis();
                 Err(NetworkError::TimedOut { deadline_ms }.into())
             })
+    }
+
+    /// Asks the other servers who leads. A leader that is cut off from its group never learns of
+    /// its successor, and goes on answering without a lease.
+    pub(crate) async fn look_for_successor(&self) {
+        if self.quorum.is_some() {
+            return;
+        }
+        let (asked, count) = {
+            let meta = self.meta.lock();
+            (meta.guess(), meta.len())
+        };
+        let request = &MetaRequest::Routing {
+            known: RoutingVersion(u64::MAX),
+            wait_ms: 0,
+        };
+        let ask = |at: usize| async move {
+            let (id, address) = self.server(at);
+            // Only a follower's word counts, because a deposed leader claims to lead too.
+            match self.transport.meta(id.into(), address, request, HEDGE_AFTER).await {
+                Ok(MetaResponse::NotLeader { leader: Some(leader) }) if leader.0 != self.server(asked).0 => {
+                    let mut meta = self.meta.lock();
+                    if let Some(successor) = meta.learn(leader.0, leader.1, |doubt| *doubt) {
+                        meta.prefer(successor);
+                    }
+                }
+                Err(_) => self.note_silence(at, address),
+                Ok(_) => {}
+            }
+        };
+        futures_util::future::join_all((0..count).filter(|&at| at != asked).map(ask)).await;
+    }
+
+    /// Several calls may fail together. Only the first one switches to the next address.
+    fn note_silence(&self, at: usize, address: SocketAddr) {
+        let server = &mut self.meta.lock()[at];
+        if server.target().1 == address {
+            server.failed();
+        }
     }
 
     fn server(&self, at: usize) -> (MetaId, SocketAddr) {

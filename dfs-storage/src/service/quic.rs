@@ -120,6 +120,10 @@ impl Transport for QuicTransport {
         }
     }
 
+    fn is_barred(&self, address: SocketAddr) -> dfs_net::BoxFuture<'_, bool> {
+        Box::pin(dfs_net::bars_new_connections(address))
+    }
+
     fn farthest(&self) -> Option<dfs_common::timing::Link> {
         self.endpoint.farthest()
     }

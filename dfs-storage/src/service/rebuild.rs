@@ -71,7 +71,7 @@ pub(super) async fn wait_for_verdict(
                     said = Some(needed);
                 }
             }
-            Ok(Heard::Nothing) => {}
+            Ok(Heard::Nothing) => network.look_for_successor().await,
             Err(error) => tracing::debug!(%error, "no answer yet whether the store may be replaced"),
         }
         tokio::select! {

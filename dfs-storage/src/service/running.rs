@@ -92,7 +92,8 @@ impl Running {
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(dfs_tasks::erased(membership::heartbeats(Arc::clone(&node))));
         tasks.spawn(dfs_tasks::erased(membership::routing(Arc::clone(&node))));
-        tasks.spawn(dfs_tasks::erased(membership::neighbours(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(super::probes::neighbours(Arc::clone(&node))));
+        tasks.spawn(dfs_tasks::erased(super::probes::entrances(Arc::clone(&node))));
         tasks.spawn(dfs_tasks::erased(membership::refusals(Arc::clone(&node))));
         tasks.spawn(dfs_tasks::erased(ticks(Arc::clone(&node))));
         tasks.spawn(dfs_tasks::erased(upkeep::run(Arc::clone(&node))));

@@ -91,10 +91,12 @@ impl StorageServer {
             damaged = opened.report.rot.len(),
             "store opened"
         );
-        let data = opened.directory.path().to_path_buf();
+        let (data, chunks) = (opened.directory.path().to_path_buf(), opened.directory.chunks());
         let mut network = network();
         network.notary = super::notary::Notary::of(&options.config, &credentials)?;
         let mut running = Running::start(opened, owner.id, advertised, network, options.scrub_bytes_per_s)?;
+        let deletion = super::deletion::watch(Arc::clone(&running.node), chunks);
+        running.tasks.spawn(dfs_tasks::erased(deletion));
         if options.capacity_bytes.is_none() {
             running
                 .tasks

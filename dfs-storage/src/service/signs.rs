@@ -138,9 +138,28 @@ pub(crate) struct Neighbours {
     /// burst of data is late, but does not mean a broken link.
     heard: BTreeMap<StorageId, (Incarnation, u64)>,
     asked_ms: u64,
+    /// In how many tests in a row a neighbour has taken no new connection.
+    barred: BTreeMap<StorageId, u32>,
 }
 
 impl Neighbours {
+    /// After so many, its answers on an old connection do not count.
+    const BARRED_MAX: u32 = 3;
+
+    /// The result of a test, which has included all that are [`Self::doubted`].
+    pub(crate) fn note_barred(&mut self, nodes: impl Iterator<Item = StorageId>) {
+        let count = |node| {
+            self.barred
+                .get(&node)
+                .map_or(1, |count| Self::BARRED_MAX.min(count + 1))
+        };
+        self.barred = nodes.map(|node| (node, count(node))).collect();
+    }
+
+    pub(crate) fn doubted(&self) -> std::collections::BTreeSet<StorageId> {
+        self.barred.keys().copied().collect()
+    }
+
     /// Sets the neighbours that are asked from now on.
     pub(crate) fn ask(&mut self, now_ms: u64, neighbours: &BTreeMap<StorageId, Incarnation>, every_ms: u64) {
         // The time in which this process stood still does not count against anybody.
@@ -158,7 +177,9 @@ impl Neighbours {
     }
 
     pub(crate) fn answered(&mut self, node: StorageId, now_ms: u64) {
-        if let Some((_, heard)) = self.heard.get_mut(&node) {
+        if let Some((_, heard)) = self.heard.get_mut(&node)
+            && self.barred.get(&node) != Some(&Self::BARRED_MAX)
+        {
             *heard = now_ms.max(*heard);
         }
     }
