@@ -132,7 +132,7 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
     match found {
         Some(path) => read(&path).map(with_moves_of_servers),
         None if storage_file(Path::new(SYSTEM_DIRECTORY)).is_some() => Err(Failure::usage(
-            "this machine has only disks, and can only ask for health and status; administer on a machine with a key \
+            "this machine has only disks or metadata, and can only ask for health and status; administer on a machine with a key \
              server. To mount here, run dfs client token there, and join with that",
         )),
         None => Err(Failure::usage(format!(
@@ -141,10 +141,10 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
     }
 }
 
-/// In Byzantine mode, a file needs two right addresses to learn the others, and three joins leave
-/// the first machine with one. Its servers have followed each move.
+/// A machine's servers follow each move, but its own file only when it is used. It cannot catch up
+/// without a leader, nor in Byzantine mode without two right addresses.
 fn with_moves_of_servers(mut loaded: Loaded) -> Loaded {
-    if !(loaded.config.byzantine && loaded.config.follow_moves) {
+    if !loaded.config.follow_moves {
         return loaded;
     }
     let changed = |file: &Path| file.metadata().and_then(|it| it.modified()).ok();

@@ -44,6 +44,8 @@ pub struct ConsensusStatus {
     pub joining: bool,
     /// At the leader: each server's last report about itself.
     pub self_reports: BTreeMap<MetaId, SelfReport>,
+    /// At the leader: pairs of followers of which the first does not reach the second.
+    pub broken_links: std::collections::BTreeSet<(MetaId, MetaId)>,
     /// Why consensus stopped here, if it did.
     pub stopped: Option<String>,
 }

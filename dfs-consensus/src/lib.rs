@@ -30,6 +30,7 @@ mod error;
 mod hearing;
 mod joining;
 mod leadership;
+mod links;
 mod listening;
 pub mod log;
 mod machine;

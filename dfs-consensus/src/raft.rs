@@ -32,11 +32,12 @@ use super::error::{ConsensusError, Refusal};
 use super::hearing::Hearing;
 use super::joining::{Joining, mark_of};
 use super::leadership::{beat, end_joining, watch_leadership};
+use super::links::{self, Links};
 use super::listening::{Listening, SelfReports};
 use super::log::{Log, LogStore};
 use super::machine::MachineStore;
 use super::network::{Canvassed, KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
-use super::network::{KIND_SNAPSHOT_PART, KIND_VOTE, LinkFactory, Transport};
+use super::network::{KIND_SNAPSHOT_PART, KIND_UNREACHED, KIND_VOTE, LinkFactory, Transport};
 use super::options::{RaftOptions, raft_config};
 use super::queues::{BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal};
 use super::queues::{confirm_reads, propose_batches, stopped};
@@ -57,6 +58,7 @@ pub struct RaftConsensus {
     room: Arc<Room>,
     service_report: Arc<Mutex<ServiceReport>>,
     self_reports: SelfReports,
+    links: Arc<Mutex<Links>>,
     joining: Arc<Joining>,
     confirmations: Arc<Mutex<Confirmations>>,
     elections: Arc<Mutex<Elections>>,
@@ -125,6 +127,7 @@ impl RaftConsensus {
                 room: Arc::clone(&options.room),
                 service_report: Arc::clone(&options.service_report),
                 self_reports: SelfReports::default(),
+                links: Arc::default(),
                 joining: Arc::new(joining),
                 confirmations,
                 elections,
@@ -142,6 +145,13 @@ impl RaftConsensus {
             ));
             this.spawn(this.listening(hearing, &options).run());
             this.spawn(this.standing(&options, canvassed).run());
+            let (links, others) = (Arc::clone(&this.links), &this.members - &[this.me].into());
+            this.spawn(links::survey(
+                links,
+                this.transport.clone(),
+                others,
+                this.leadership.clone(),
+            ));
             this.spawn(beat(this.raft.clone(), this.leadership.clone()));
             this.spawn(propose_batches(this.raft.clone(), proposed));
             this.spawn(relieve(this.raft.clone(), Arc::clone(&options.room)));
@@ -425,6 +435,10 @@ impl Consensus for RaftConsensus {
             }
             // This includes everything that this server has acknowledged, or sent as a leader.
             KIND_LOG_END => dfs_common::codec::encode(&self.log.state().1),
+            KIND_UNREACHED => {
+                let others = &self.members - &[self.me, from].into();
+                dfs_common::codec::encode(&links::unreached(&self.transport, others).await)
+            }
             KIND_HELLO => {
                 let round_trip_ms = body.try_into().map_or(0, u16::from_le_bytes);
                 self.elections
@@ -474,6 +488,7 @@ impl Consensus for RaftConsensus {
                 let others = others.iter().map(|(&id, (report, _))| (id, report.clone()));
                 others.chain([(self.me, self.report())]).collect()
             },
+            broken_links: self.links.lock().broken(),
             stopped: metrics.running_state.as_ref().err().map(ToString::to_string),
         }
     }

@@ -134,6 +134,11 @@ impl KeyService {
                 .map_or(since.elapsed(), |&ms| Duration::from_millis(ms))
         };
         let others = self.peers.ids().into_iter().filter(|&id| id != self.me);
-        others.filter(|id| silence(id) > UNREACHED_AFTER).collect()
+        // Either end of a broken link makes a majority with the leader, so only one is named.
+        let cut_off = engine.broken_links.iter().map(|&(from, to)| from.max(to));
+        others
+            .filter(|id| silence(id) > UNREACHED_AFTER)
+            .chain(cut_off)
+            .collect()
     }
 }

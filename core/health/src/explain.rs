@@ -481,7 +481,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
         Health::Degraded,
         "A round trip is longer than dfs supports",
         [
-            "Two servers are more than 250 ms apart, or a mount is more than 500 ms from a server.",
+            "Two servers are over 250 ms apart or cut off from each other, or a mount is over 500 ms from a server.",
             "Elections and failovers may not end, and a mount loses its caches. From about 600 ms on, nothing \
              connects, and the other side counts as down.",
             "Repair the link, or move the server or the mount.",

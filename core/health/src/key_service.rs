@@ -65,7 +65,7 @@ impl Findings {
                     format!("tell the cluster: dfs keys move {name} HOST:PORT"),
                 ),
                 None => (
-                    "it does not follow their leader".to_owned(),
+                    "it does not follow their leader, or is cut off from another of them".to_owned(),
                     format!("check the network between the key servers, and the log of {name}"),
                 ),
             };

@@ -29,4 +29,4 @@ pub use finding::{Cause, Finding, PROBLEMS_MAX, problems};
 pub use findings::{chain_list, findings, way_back};
 pub use machines::{Machine, machines};
 pub use severity::Health;
-pub use spare::{Loss, lack_of_room, needed_for};
+pub use spare::{Loss, broken_link, cut_off, lack_of_room, needed_for};

@@ -11,7 +11,7 @@ use dfs_common::{Duty, HealthCode, NodeName, Role};
 
 use super::carried::silent_servers;
 use super::findings::Findings;
-use super::spare::Loss;
+use super::spare::{Loss, broken_link};
 
 /// The servers that have reported one machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -76,6 +76,16 @@ impl Findings {
         }
         self.spread(status, &all);
         for (from, link) in &status.slow_links {
+            if *link == broken_link(link.peer) {
+                let detail = format!("{from} does not reach {}, so they could not elect a leader", link.peer);
+                self.add(
+                    HealthCode::LinkSlow,
+                    &from.to_string(),
+                    detail,
+                    "repair that link; check firewalls and routes",
+                );
+                continue;
+            }
             let is_mount = matches!(from.role, Role::Client | Role::Admin);
             let limit = if is_mount {
                 MOUNT_APART_MAX_MS

@@ -5,12 +5,34 @@ use std::fmt;
 
 use dfs_chain::{DomainKind, Domains};
 use dfs_common::level::{REPLICATION_TARGET, majority};
+use dfs_common::timing::Link;
 use dfs_common::units::{fillable_bytes, readable_size};
 use dfs_common::wire::meta::ClusterStatus;
 use dfs_common::{Duty, Level, MetaId, NodeName, Role, StorageId};
 
 /// A follower that lacks more entries would delay commands if the group depended on it.
 const ENTRIES_BEHIND_MAX: u64 = 1_000;
+
+/// How a status lists a link that carries nothing, among the slow ones.
+#[must_use]
+pub const fn broken_link(peer: NodeName) -> Link {
+    Link {
+        peer,
+        round_trip_ms: u32::MAX,
+    }
+}
+
+/// Servers that cannot be counted on in an election without these others: one end of each broken
+/// link that remains.
+#[must_use]
+pub fn cut_off(status: &ClusterStatus, without: &BTreeSet<NodeName>) -> BTreeSet<NodeName> {
+    let broken = status
+        .slow_links
+        .iter()
+        .filter(|(_, link)| *link == broken_link(link.peer));
+    let remaining = broken.filter(|(from, link)| !without.contains(from) && !without.contains(&link.peer));
+    remaining.map(|(from, link)| link.peer.max(*from)).collect()
+}
 
 /// Why calls would wait or fail without this server. `None`: it can be restarted.
 #[must_use]
@@ -24,6 +46,12 @@ pub fn needed_for(status: &ClusterStatus, server: NodeName) -> Option<String> {
     let group = group(status, server.role);
     if !group.contains(&(server, true)) && !status.unheard.contains(&server) {
         return None;
+    }
+    if let Some(other) = cut_off(status, &[server].into())
+        .iter()
+        .find(|it| it.role == server.role)
+    {
+        return Some(format!("{other} is cut off from another server of its group"));
     }
     match group.iter().find(|(_, is_well)| !is_well) {
         Some((other, _)) => Some(format!("{other} is down or catching up")),

@@ -39,7 +39,7 @@ pub(super) async fn run(directory: &Path, keep_s: Option<u32>, cluster: &Cluster
             code = Code::Degraded;
         } else if !skip_to(&mut header, &segments, &last)? {
             return Err(Failure::new(format!(
-                "the trail does not continue {}: it was changed, or is another cluster's",
+                "the trail does not continue {}: it was changed, or is another cluster's; after dfs recover, keep that directory and name a new one",
                 path.display()
             )));
         }

@@ -58,8 +58,9 @@ fn without_majority(status: &ClusterStatus, servers: &BTreeSet<NodeName>) -> Vec
     let view = status::view(status);
     let meta: Vec<_> = view.meta.members.iter().map(|it| (&it.name, it.state)).collect();
     let keys: Vec<_> = view.keys.iter().map(|it| (&it.name, it.state)).collect();
+    let absent = servers | &dfs_health::cut_off(status, servers);
     let stays = |(name, state): &&(&String, &str)| {
-        matches!(*state, "leader" | "follower") && name.parse().is_ok_and(|name| !servers.contains(&name))
+        matches!(*state, "leader" | "follower") && name.parse().is_ok_and(|name| !absent.contains(&name))
     };
     let groups = [(Role::Meta, meta), (Role::Keys, keys)].into_iter();
     groups
@@ -100,6 +101,8 @@ fn advice(known: &ClusterStatus, servers: &BTreeSet<NodeName>) -> &'static str {
     let loss = Loss::of_groups(known, servers).or_else(|| Loss::of_chains(known, servers));
     let is_one_machine = dfs_health::machines(known).values().any(|it| it.servers == *servers);
     let can_spread = dfs_chain::Domains::of(&known.routing).count(dfs_chain::DomainKind::Machine) >= 3;
+    let has_broken_link = !dfs_health::cut_off(known, servers).is_empty()
+        || status::view(known).keys.iter().any(|it| it.state == "outside");
     match loss {
         Some(_) if !is_one_machine => "stop fewer at a time",
         Some(Loss::Chains(_)) if can_spread => "its chains must move to other machines first; see: dfs health detail",
@@ -107,6 +110,7 @@ fn advice(known: &ClusterStatus, servers: &BTreeSet<NodeName>) -> &'static str {
         None if dfs_health::silent_servers(known).any(|(name, _)| !servers.contains(&name)) => {
             "first start or replace what is down; see: dfs health detail"
         }
+        None if has_broken_link => "first repair the network between the others; see: dfs health detail",
         None if known.routing.resyncs_paused => "replicas are out of sync, and copying is paused: dfs resync resume",
         None => "wait until the others have caught up; see: dfs health detail",
     }

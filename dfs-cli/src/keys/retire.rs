@@ -342,7 +342,8 @@ fn remaining_ways(snapshot: &Snapshot) -> impl Iterator<Item = &'static str> {
         ),
         (
             any(|status| status.report.backups.is_automatic),
-            "an earlier copy of an automatic backup of the keys; the files themselves are replaced",
+            "an earlier copy of an automatic backup of the keys; the files themselves are replaced, unless dfs \
+             health reports KEY_BACKUP_STALE",
         ),
         (
             any(|status| status.has_files_key),

@@ -74,13 +74,30 @@ pub(super) async fn replace(name: &str, consent: Consent, token: &JoinTokenArgs)
         ));
         consent.obtain()?;
     }
+    let disks = if seat.replaces.is_some() {
+        "--disk DIR"
+    } else {
+        "--disk DIR, or --no-disk on a machine that has joined before"
+    };
     output::line(&issue(&loaded, vec![seat], token.seconds).await?);
     output::complain(&format!(
-        "within {}, a machine can take over from {} with that; there: dfs join TOKEN --disk DIR",
+        "within {}, a machine can take over from {} with that; there: dfs join TOKEN {disks}",
         readable_seconds(token.seconds),
         roles.join(", ")
     ));
     Ok(Code::Ok)
+}
+
+/// The servers that an unfinished join has taken from a machine, which has only `left`. That join
+/// had the machine's address, or has retired its disks.
+fn abandoned(known: &ClusterStatus, left: &BTreeSet<NodeName>, homeless: &BTreeSet<NodeName>) -> Vec<NodeName> {
+    let nodes = || known.routing.nodes.values().filter(|it| left.contains(&it.id.into()));
+    let taken = dfs_health::silent_servers(known).filter(|(server, at)| {
+        homeless.contains(server)
+            && left.iter().all(|it| it.role != server.role)
+            && nodes().any(|node| node.is_retiring || node.address.ip() == at.ip())
+    });
+    taken.map(|(server, _)| server).collect()
 }
 
 fn seat_of(known: &ClusterStatus, name: &str) -> Outcome<Seat> {
@@ -93,9 +110,13 @@ fn seat_of(known: &ClusterStatus, name: &str) -> Outcome<Seat> {
         .chain(keys)
         .filter(|&it| status::machine_of(known, it).is_none())
         .collect();
-    let (all, replaces) = match name.parse::<NodeName>() {
+    let (mut all, replaces): (BTreeSet<NodeName>, _) = match name.parse::<NodeName>() {
         Ok(server) if homeless.contains(&server) => (
-            homeless.into_iter().filter(|it| it.number == server.number).collect(),
+            homeless
+                .iter()
+                .copied()
+                .filter(|it| it.number == server.number)
+                .collect(),
             None,
         ),
         Ok(server)
@@ -110,6 +131,7 @@ fn seat_of(known: &ClusterStatus, name: &str) -> Outcome<Seat> {
         }
         _ => (list::servers_in(known, &[name.to_owned()])?, Some(name.to_owned())),
     };
+    all.extend(abandoned(known, &all, &homeless));
     let servers: BTreeSet<_> = all.iter().copied().filter(|it| it.role != Role::Storage).collect();
     if servers.iter().map(|it| it.role).collect::<BTreeSet<_>>().len() < servers.len() {
         return Err(Failure::new(format!(

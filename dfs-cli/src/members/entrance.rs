@@ -127,6 +127,7 @@ impl Entrance {
     /// Asks one server after the other, until their leader answers.
     pub(crate) async fn ask(&self, request: &GuestRequest) -> Outcome<GuestResponse> {
         let (began, mut servers, mut patience) = (Instant::now(), self.addresses()?, PATIENCE);
+        let mut has_explained = false;
         loop {
             let mut errors = Vec::new();
             let mut pause = PAUSE;
@@ -144,6 +145,9 @@ impl Entrance {
                     Ok(GuestResponse::Failed(error)) => {
                         if matches!(request, GuestRequest::JoinMachine(_) | GuestRequest::JoinWithStores(..)) {
                             patience = JOIN_PATIENCE;
+                            if began.elapsed() >= PATIENCE && !std::mem::replace(&mut has_explained, true) {
+                                crate::output::complain(&format!("waiting: {}", error.detail));
+                            }
                         } else if error.code == ErrorCode::Timeout {
                             (patience, pause) = (PROVIDER_PATIENCE, PROVIDER_PAUSE);
                         }

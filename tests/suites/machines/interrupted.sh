@@ -21,6 +21,8 @@ soon is_spread 3
 holds 3 '[.meta.members, .keys, .storage | map(.machine) | sort == ["m1", "m2", "m3"]] | all'
 
 token=$(on 2 dfs machine add)
+# A file that names a stand-in would mislead when there is no leader to ask.
+soon on 2 'dfs machine tokens; ! grep -E ":7[13]0[12]" /etc/dfs/cluster.toml'
 fails 'has the store of storage-' on 3 dfs join "$token" --disk disk1
 on 3 dfs join "$token" --disk disk2
 soon holds 1 '[.storage[] | select(.machine == "m3" and .state == "up")] | length == 2'

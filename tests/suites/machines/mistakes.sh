@@ -28,6 +28,10 @@ first=$(on 3 dfs machine replace m1) second=$(on 3 dfs machine replace m1)
 up 1
 on 1 'rm -r /etc/dfs /var/lib/dfs/*'
 fails 'not for that node' on 1 dfs join "$(on 3 dfs machine add)" --disk disk1 --name m7 --port 8100
+# Its first join is admitted, and then given up.
+on 1 "touch /var/lib/dfs/meta-1; ! dfs join $second --disk disk1; rm -r /etc/dfs /var/lib/dfs/*"
+soon holds 3 '.meta.members[0].machine == null'
+second=$(on 3 dfs machine replace m1)
 on 1 dfs join "$second" --disk disk1
 fails 'another machine has taken the place' on 4 dfs join "$first"
 fails 'disk2 is not added' on 1 dfs join "$second" --disk disk1 --disk disk2
@@ -50,3 +54,7 @@ on 2 dfs join "$(on 3 dfs machine replace meta-1)" --no-disk
 soon is_spread 3
 runs 2 'keys-2 meta-1 storage-2'
 on 3 'dfs verify mnt; cmp <(seq 99999) mnt/f'
+
+# A store is deleted under its idle node.
+on 2 rm -r disk1/storage-2
+PATIENCE=15 soon holds 3 'any(.findings[]; .subject == "storage-2" and .severity != "ok")'

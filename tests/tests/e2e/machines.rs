@@ -39,6 +39,11 @@ fn old_tokens_and_directories_depose_nobody_and_disks_are_used_again() {
 }
 
 #[test]
+fn broken_links_in_a_group_are_reported_and_a_deposed_leader_keeps_nobody() {
+    script("partitions.sh");
+}
+
+#[test]
 fn health_is_true_and_its_remedies_work() {
     script("operator.sh 1 4");
 }

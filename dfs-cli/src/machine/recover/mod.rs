@@ -147,7 +147,8 @@ fn finish(home: Home) -> Outcome {
         for machine in record.lost_machines.iter().filter(|_| !loaded.config.keys.is_empty()) {
             if client.dismiss_machine(machine.clone(), record.time).await?.is_empty() {
                 output::complain(&format!(
-                    "no administrator or host of {machine} is on record; if it had them, run: dfs cert revoke NAME"
+                    "no administrator or host of {machine} is on record; if it had them, run: dfs cert revoke NAME \
+                     (the first machine has admin-1 and client-1)"
                 ));
             }
         }

@@ -99,6 +99,7 @@ impl Plan {
             survivor.name
         ));
         item("  names, lengths, permissions, snapshots, users, revocations and audit records");
+        item("  new events get the ids of lost ones again, so readers of feeds must start anew");
         item("the last writes below level ALL");
         item("the data of chains that have moved after that time; if it is long before the loss, copy the disks first");
         if behind + gone > 0 {

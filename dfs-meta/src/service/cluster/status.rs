@@ -339,6 +339,12 @@ pub(crate) async fn of_cluster(shared: &Arc<Shared>) -> Result<ClusterStatus> {
         muted: recorded.muted(shared.clock.command_time()),
         gateways: shared.gateways_in(engine.leadership.term).status(shared.now_ms()),
     };
+    status.slow_links.extend(
+        engine
+            .broken_links
+            .iter()
+            .map(|&(from, to)| (from.into(), dfs_health::broken_link(to.into()))),
+    );
     status.locked_out = locked_out(shared, &status);
     status.unconfirmed = dfs_health::unconfirmed(&status, recorded.present(), soft.led_ms);
     status.unconfirmed.splice(..0, without_field(shared)?);
