@@ -33,6 +33,9 @@ const PROVIDER_PAUSE: Duration = Duration::from_secs(2);
 /// The same for a machine, which may have to wait for the join of another.
 const JOIN_PATIENCE: Duration = Duration::from_secs(75);
 
+/// Longer than it takes to replace the machine of both leaders.
+const EXPLAINS_AFTER: Duration = Duration::from_secs(20);
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entrance {
     pub(crate) authority: Fingerprint,
@@ -145,7 +148,7 @@ impl Entrance {
                     Ok(GuestResponse::Failed(error)) => {
                         if matches!(request, GuestRequest::JoinMachine(_) | GuestRequest::JoinWithStores(..)) {
                             patience = JOIN_PATIENCE;
-                            if began.elapsed() >= PATIENCE && !std::mem::replace(&mut has_explained, true) {
+                            if began.elapsed() >= EXPLAINS_AFTER && !std::mem::replace(&mut has_explained, true) {
                                 crate::output::complain(&format!("waiting: {}", error.detail));
                             }
                         } else if error.code == ErrorCode::Timeout {

@@ -30,10 +30,10 @@ on 1 'rm -r /etc/dfs /var/lib/dfs/*'
 fails 'not for that node' on 1 dfs join "$(on 3 dfs machine add)" --disk disk1 --name m7 --port 8100
 # Its first join is admitted, and then given up.
 on 1 "touch /var/lib/dfs/meta-1; ! dfs join $second --disk disk1; rm -r /etc/dfs /var/lib/dfs/*"
+fails 'another machine has taken the place' on 4 dfs join "$first"
 soon holds 3 '.meta.members[0].machine == null'
 second=$(on 3 dfs machine replace m1)
 on 1 dfs join "$second" --disk disk1
-fails 'another machine has taken the place' on 4 dfs join "$first"
 fails 'disk2 is not added' on 1 dfs join "$second" --disk disk1 --disk disk2
 soon is_spread 3
 runs 1 'keys-1 meta-1 storage-1'
