@@ -79,7 +79,7 @@ pub(super) struct Elections {
     resigned: Option<Instant>,
     /// `Last` while this server's disk is nearly full, so that servers with room go first.
     turn: Turn,
-    /// A server that cannot follow this leader, because its log is older than this one's.
+    /// A candidate that cannot win, because its log is older than this one's.
     behind: Option<u64>,
     /// Earliest time of the next attempt, after an earlier one.
     rest: Option<Instant>,

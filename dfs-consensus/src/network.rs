@@ -42,8 +42,10 @@ pub(super) const KIND_HELLO: u8 = 5;
 pub(super) const KIND_RESIGN: u8 = 6;
 /// Asks where the receiver's log ends. See `joining`.
 pub(super) const KIND_LOG_END: u8 = 7;
-/// Asks a follower which other followers it does not reach. Protocol 36 refuses it.
+/// Asks a follower which other followers it does not reach.
 pub(super) const KIND_UNREACHED: u8 = 8;
+/// An older server would log that question as an error of configuration.
+pub(super) const UNREACHED_PROTOCOL: u32 = 37;
 
 /// Deadline for questions about an election. A server that does not answer in time is not counted.
 pub(super) const ASK_DEADLINE: Duration = Duration::from_millis(100);

@@ -14,7 +14,7 @@ use dfs_net::{Endpoint, NetError, Peer};
 use parking_lot::Mutex;
 use tracing::error;
 
-use super::network::Transport;
+use super::network::{KIND_UNREACHED, Transport, UNREACHED_PROTOCOL};
 
 #[derive(Debug, thiserror::Error)]
 enum Fault {
@@ -102,6 +102,9 @@ impl BetweenServers {
 impl Transport for BetweenServers {
     async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> Result<Vec<u8>> {
         let (peer, address) = self.peer(to).ok_or(Fault::NotConfigured(to))?;
+        if kind == KIND_UNREACHED && peer.protocol() < Some(UNREACHED_PROTOCOL) {
+            return Err(ErrorCode::Incompatible.into());
+        }
         let answer = if self.endpoint.name().role == Role::Keys {
             let request = KeyRequest::Consensus { kind, body };
             let answer = peer.call(Lane::Control, &request, &[], deadline).await;

@@ -89,13 +89,15 @@ pub(super) async fn replace(name: &str, consent: Consent, token: &JoinTokenArgs)
 }
 
 /// The servers that an unfinished join has taken from a machine, which has only `left`. That join
-/// had the machine's address, or has retired its disks.
+/// had the machine's address, or has retired its disks, which only tells if no others retire.
 fn abandoned(known: &ClusterStatus, left: &BTreeSet<NodeName>, homeless: &BTreeSet<NodeName>) -> Vec<NodeName> {
     let nodes = || known.routing.nodes.values().filter(|it| left.contains(&it.id.into()));
+    let mut all = known.routing.nodes.values();
+    let retires_alone = all.all(|it| it.is_retiring == left.contains(&it.id.into()));
     let taken = dfs_health::silent_servers(known).filter(|(server, at)| {
         homeless.contains(server)
             && left.iter().all(|it| it.role != server.role)
-            && nodes().any(|node| node.is_retiring || node.address.ip() == at.ip())
+            && nodes().any(|node| retires_alone || node.address.ip() == at.ip())
     });
     taken.map(|(server, _)| server).collect()
 }

@@ -33,7 +33,7 @@ const RETRY: Duration = Duration::from_millis(50);
 
 /// Sends heartbeats until the server stops.
 pub(crate) async fn heartbeats(node: Arc<Node>) {
-    let under_way = Arc::new(AtomicUsize::new(0));
+    let [under_way, denials] = [0; 2].map(|count| Arc::new(AtomicUsize::new(count)));
     let mut ticks = tokio::time::interval(Duration::from_millis(HEARTBEAT_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     loop {
@@ -46,21 +46,29 @@ pub(crate) async fn heartbeats(node: Arc<Node>) {
             continue;
         }
         under_way.fetch_add(1, Ordering::AcqRel);
-        let (node, under_way) = (Arc::clone(&node), Arc::clone(&under_way));
+        let (node, under_way, denials) = (Arc::clone(&node), Arc::clone(&under_way), Arc::clone(&denials));
         dfs_tasks::spawn(async move {
-            beat(&node).await;
+            beat(&node, &denials).await;
             under_way.fetch_sub(1, Ordering::AcqRel);
         });
     }
 }
 
+/// Whether to look for another leader after so many answers in a row without a lease: while one
+/// would be elected, and then every second. A faulty node gets no lease for days.
+fn doubts_leader(denials: usize) -> bool {
+    (2..10).contains(&denials) || denials.is_multiple_of(10)
+}
+
 /// Sends one heartbeat and passes the answer to the driver.
-async fn beat(node: &Arc<Node>) {
+async fn beat(node: &Arc<Node>, denials: &AtomicUsize) {
     let (beat, heartbeat) = node.driver.heartbeat(node, observe(node));
     let request = MetaRequest::Heartbeat(heartbeat);
     match node.network.meta(&request, HEARTBEAT_DEADLINE).await {
         Ok(MetaResponse::Heartbeat(answer)) => {
-            if !answer.lease {
+            if answer.lease {
+                denials.store(0, Ordering::Relaxed);
+            } else if doubts_leader(denials.fetch_add(1, Ordering::Relaxed) + 1) {
                 let node = Arc::clone(node);
                 dfs_tasks::spawn(async move { node.network.look_for_successor().await });
             }

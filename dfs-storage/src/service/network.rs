@@ -229,7 +229,13 @@ impl NodeNetwork {
                         }
                     }
                     (at, Ok(response)) => {
-                        self.answered(at, response.routing());
+                        // A deposed leader's late answer must not undo the move to its successor.
+                        let is_empty = match &response {
+                            MetaResponse::Heartbeat(answer) => !answer.lease,
+                            other => matches!(other, MetaResponse::Routing(None)),
+                        };
+                        let has_moved_on = self.meta.lock().guess() != first;
+                        self.answered(Some(at).filter(|_| !(is_empty && has_moved_on)), response.routing());
                         return Ok(response);
                     }
                     (at, Err(error)) => {
@@ -299,10 +305,12 @@ impl NodeNetwork {
 
     /// Records that this server leads. The routing table, if there is one, has the current
     /// addresses of all metadata servers.
-    fn answered(&self, at: usize, table: Option<&RoutingTable>) {
+    fn answered(&self, at: Option<usize>, table: Option<&RoutingTable>) {
         let mut meta = self.meta.lock();
-        meta[at].doubt = false;
-        meta.prefer(at);
+        if let Some(at) = at {
+            meta[at].doubt = false;
+            meta.prefer(at);
+        }
         if let Some(table) = table {
             meta.hear(&table.meta);
         }

@@ -11,6 +11,7 @@ use dfs_common::wire::storage::StorageRequest;
 use dfs_common::{Incarnation, RoutingTable, RoutingVersion, StorageId};
 
 use super::node::Node;
+use super::signs::Entrance;
 
 /// How late a neighbour on a busy machine may answer and still count as heard, and how many
 /// questions to it may be in flight.
@@ -111,10 +112,20 @@ pub(crate) async fn entrances(node: Arc<Node>) {
             );
             let knock = |other| async move {
                 let is_barred = node.network.is_barred(table.address(other)?).await;
-                (is_barred && answers(node, table, other).await).then_some(other)
+                let was_barred = node.neighbours.lock().is_barred(other);
+                let entrance = if !is_barred {
+                    Entrance::Open
+                } else if was_barred || answers(node, table, other).await {
+                    Entrance::Barred
+                } else {
+                    return None;
+                };
+                Some((other, entrance))
             };
-            let barred = futures_util::future::join_all(asked.into_iter().map(knock)).await;
-            node.neighbours.lock().note_barred(barred.into_iter().flatten());
+            let found = futures_util::future::join_all(asked.into_iter().map(knock)).await;
+            node.neighbours
+                .lock()
+                .note_entrances(&found.into_iter().flatten().collect());
         }
     };
     node.stopping.run_until_cancelled(work).await;

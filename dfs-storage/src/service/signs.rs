@@ -142,18 +142,35 @@ pub(crate) struct Neighbours {
     barred: BTreeMap<StorageId, u32>,
 }
 
+/// Whether a neighbour that runs takes new connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Entrance {
+    Open,
+    Barred,
+}
+
 impl Neighbours {
     /// After so many, its answers on an old connection do not count.
     const BARRED_MAX: u32 = 3;
 
-    /// The result of a test, which has included all that are [`Self::doubted`].
-    pub(crate) fn note_barred(&mut self, nodes: impl Iterator<Item = StorageId>) {
+    /// The result of a test, which has included all that are [`Self::doubted`]. If nobody takes a
+    /// connection, the firewall is more likely about this node than about mounts.
+    pub(crate) fn note_entrances(&mut self, found: &BTreeMap<StorageId, Entrance>) {
+        let is_telling = found.values().any(|it| *it == Entrance::Open);
+        let nodes = found
+            .iter()
+            .filter(|(_, it)| is_telling && **it == Entrance::Barred)
+            .map(|(&node, _)| node);
         let count = |node| {
             self.barred
                 .get(&node)
                 .map_or(1, |count| Self::BARRED_MAX.min(count + 1))
         };
         self.barred = nodes.map(|node| (node, count(node))).collect();
+    }
+
+    pub(crate) fn is_barred(&self, node: StorageId) -> bool {
+        self.barred.get(&node) == Some(&Self::BARRED_MAX)
     }
 
     pub(crate) fn doubted(&self) -> std::collections::BTreeSet<StorageId> {
@@ -177,8 +194,9 @@ impl Neighbours {
     }
 
     pub(crate) fn answered(&mut self, node: StorageId, now_ms: u64) {
+        let counts = !self.is_barred(node);
         if let Some((_, heard)) = self.heard.get_mut(&node)
-            && self.barred.get(&node) != Some(&Self::BARRED_MAX)
+            && counts
         {
             *heard = now_ms.max(*heard);
         }
@@ -335,5 +353,20 @@ mod tests {
             1,
             "but silence counts again from then on"
         );
+    }
+
+    #[test]
+    fn a_neighbour_is_barred_only_while_another_is_open() {
+        let (mut neighbours, [second, third]) = (Neighbours::default(), [2, 3].map(StorageId));
+        for (other, tests, is_barred) in [
+            (Entrance::Barred, 9, false),
+            (Entrance::Open, 2, false),
+            (Entrance::Open, 1, true),
+        ] {
+            (0..tests).for_each(|_| neighbours.note_entrances(&[(second, Entrance::Barred), (third, other)].into()));
+            assert_eq!(neighbours.is_barred(second), is_barred);
+        }
+        neighbours.note_entrances(&[(second, Entrance::Open)].into());
+        assert!(neighbours.doubted().is_empty());
     }
 }
