@@ -12,7 +12,8 @@ DFS_BINARY=$(readlink -f "$DFS_BINARY")
 finish() {
     local code=$? machine
     trap - ERR
-    jobs -p | xargs -r kill 2> /dev/null || true
+    # The pid of a finished job may be somebody else's by now.
+    jobs -pr | xargs -r kill 2> /dev/null || true
     if [ $code != 0 ]; then
         find "$T" -maxdepth 6 -type f -name '*log' -size +0 -not -name dpkg.log | sort | xargs -r tail -n "${LOG_LINES:-8}" | cut -c 1-300 >&2 || true
         [ -z "${DFS_TEST_LOGS:-}" ] || (cd "$T" && find . -maxdepth 6 -type f -name '*log' -exec cp --parents -t "$DFS_TEST_LOGS" {} +) || true
