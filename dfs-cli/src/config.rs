@@ -143,7 +143,7 @@ pub(crate) fn find(arguments: &ClusterArgs) -> Outcome<Loaded> {
 
 /// A machine's servers follow each move, but its own file only when it is used. It cannot catch up
 /// without a leader, nor in Byzantine mode without two right addresses.
-fn with_moves_of_servers(mut loaded: Loaded) -> Loaded {
+pub(crate) fn with_moves_of_servers(mut loaded: Loaded) -> Loaded {
     if !loaded.config.follow_moves {
         return loaded;
     }

@@ -188,7 +188,9 @@ pub(super) async fn wait_for_servers(home: &Home) -> Outcome<()> {
         return Ok(());
     };
     let own: Vec<NodeName> = home.servers()?.into_iter().map(|(name, _)| name).collect();
-    let client = config::read(&file)?.connect_admin().await?;
+    // The file may name a departed server at the port that a new one has taken.
+    let loaded = config::with_moves_of_servers(config::read(&file)?);
+    let client = loaded.connect_admin().await?;
     let began = std::time::Instant::now();
     let missing = loop {
         let missing = match client.status().await {
