@@ -124,8 +124,6 @@ async fn a_silent_node_leaves_its_chains_and_pollers_hear_of_it() {
 async fn a_leader_without_quorum_grants_nothing_and_a_deposed_one_redirects() {
     let world = World::start();
     world.storage().await;
-    world.engine.confirmed.store(false, Ordering::Relaxed);
-    assert!(!world.beat(1, 1).await.lease);
     let poll = {
         let (shared, known) = (Arc::clone(&world.shared), world.table().version);
         tokio::spawn(async move {
@@ -134,6 +132,11 @@ async fn a_leader_without_quorum_grants_nothing_and_a_deposed_one_redirects() {
         })
     };
     tokio::time::sleep(Duration::from_millis(50)).await;
+    world.engine.confirmed.store(false, Ordering::Relaxed);
+    assert!(!world.beat(1, 1).await.lease);
+    let known = world.table().version;
+    let later = world.call(CLIENT, MetaRequest::Routing { known, wait_ms: 0 }).await;
+    assert_eq!(later, MetaResponse::NotLeader { leader: None }, "another may lead");
     world.engine.leadership.send_replace(Leadership {
         leader: Some(MetaId(2)),
         term: 2,
