@@ -53,7 +53,7 @@ mod upgrade;
 use dfs_allocator as _;
 
 use crate::args::{Cli, DebugVerb, Verb};
-use crate::cluster::{chain, chunks, health, node, resync, scrub, session, status, verify};
+use crate::cluster::{chain, chunks, health, node, resync, scrub, session, tables, verify};
 use crate::failure::{Code, Failure, Outcome};
 use crate::members::credentials;
 use crate::mounting::guard;
@@ -96,7 +96,7 @@ fn command(cli: &Cli) -> Outcome {
         },
         Verb::Shred(arguments) => keys::shred(arguments),
         Verb::Storage(arguments) => serve::storage(arguments, &cli.tracing),
-        Verb::Status(arguments) => status::show(arguments),
+        Verb::Status(arguments) => tables::show(arguments),
         Verb::Health(arguments) => health::run(arguments),
         Verb::Events(arguments) => health::events(arguments),
         Verb::Risk(arguments) => planner::risk::run(arguments),

@@ -85,8 +85,8 @@ pub(crate) struct PeerInner {
     pub(crate) batches: Batches,
     /// Waits for the death of the last process that was reached, while there are connections to it.
     watch: Mutex<Option<(Incarnation, JoinHandle<()>)>>,
-    /// The process has died. Until another one listens at its address, connection attempts fail after
-    /// at most this silence, instead of waiting for a handshake.
+    /// The process has died. Until another one listens at its address, connection attempts fail
+    /// after at most this silence, instead of waiting for a handshake.
     gone: Arc<Mutex<Option<Duration>>>,
 }
 

@@ -12,5 +12,5 @@ pub(crate) mod servers;
 pub(crate) mod session;
 pub(crate) mod status;
 pub(crate) mod stopping;
-mod tables;
+pub(crate) mod tables;
 pub(crate) mod verify;

@@ -9,12 +9,10 @@ use dfs_common::{ChainInfo, Duty, ErrorCode, NodeName, RetryClass, Role};
 use dfs_health::{Finding, Health, findings};
 use serde::Serialize;
 
-use crate::args::{ClusterArgs, ShowArgs};
+use crate::args::ClusterArgs;
 use crate::config;
 use crate::failure::Outcome;
 use crate::names::{meta_name, storage_name};
-use crate::output;
-use crate::system::runtime;
 
 /// What `-o json` prints. The names are an interface.
 #[derive(Clone, Debug, Serialize)]
@@ -33,7 +31,7 @@ pub(crate) struct StatusView {
     pub(crate) findings: Vec<Finding>,
     /// No leader was reached. That is an answer for health, and an error for `dfs status`.
     #[serde(skip)]
-    unreached: Option<dfs_common::Error>,
+    pub(super) unreached: Option<dfs_common::Error>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -349,14 +347,6 @@ fn without_leader(loaded: &config::Loaded, answered: &BTreeSet<NodeName>, error:
         unreached: Some(error).filter(|it| it.code != ErrorCode::NotLeader),
         findings,
     }
-}
-
-pub(crate) fn show(arguments: &ShowArgs) -> Outcome {
-    let view = runtime::block_on(fetch(&arguments.cluster))?;
-    if let Some(error) = view.unreached {
-        return Err(error.into());
-    }
-    output::print(arguments.output, &view, || super::tables::print_status(&view))
 }
 
 #[cfg(test)]

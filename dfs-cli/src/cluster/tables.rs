@@ -1,7 +1,18 @@
 //! Prints the status for people.
 
-use super::status::{ChainView, ResyncView, StatusView, StorageView};
+use super::status::{ChainView, ResyncView, StatusView, StorageView, fetch};
+use crate::args::ShowArgs;
+use crate::failure::Outcome;
 use crate::output::{self, Table};
+use crate::system::runtime;
+
+pub(crate) fn show(arguments: &ShowArgs) -> Outcome {
+    let view = runtime::block_on(fetch(&arguments.cluster))?;
+    if let Some(error) = view.unreached {
+        return Err(error.into());
+    }
+    output::print(arguments.output, &view, || print_status(&view))
+}
 
 pub(crate) fn resync_line(resync: &ResyncView) -> String {
     format!(
@@ -16,7 +27,7 @@ pub(crate) fn resync_line(resync: &ResyncView) -> String {
     )
 }
 
-pub(super) fn print_status(view: &StatusView) {
+fn print_status(view: &StatusView) {
     output::line(&format!(
         "cluster {}   health {}   leader {}   {}",
         view.cluster,
