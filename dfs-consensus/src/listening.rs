@@ -14,6 +14,7 @@ use super::clocks::Clocks;
 use super::elections::{Elections, Turn};
 use super::engine::{Leadership, SelfReport};
 use super::hearing::{ASK_EVERY_MS, DEAF_MS, Hearing, News};
+use super::links::Links;
 use super::network::{KIND_HELLO, KIND_RESIGN, Transport};
 use crate::room::{Room, RoomLeft};
 
@@ -23,6 +24,9 @@ pub(super) type SelfReports = Arc<Mutex<BTreeMap<MetaId, (SelfReport, Instant)>>
 /// An older report about a server's disk does not justify handing over to it.
 const ROOM_HOLDS: Duration = Duration::from_secs(1);
 
+/// A leader that was remote stands last for this long, so two remote servers do not take turns.
+const REMOTE_HOLDS: Duration = Duration::from_mins(1);
+
 /// Polls the others at a steady pace while this server leads.
 pub(super) struct Listening {
     pub(super) me: MetaId,
@@ -31,6 +35,7 @@ pub(super) struct Listening {
     pub(super) hearing: Arc<Mutex<Hearing>>,
     pub(super) clocks: Arc<Mutex<Clocks>>,
     pub(super) elections: Arc<Mutex<Elections>>,
+    pub(super) links: Arc<Mutex<Links>>,
     pub(super) room: Arc<Room>,
     pub(super) self_reports: SelfReports,
     pub(super) leadership: watch::Receiver<Leadership>,
@@ -40,13 +45,20 @@ impl Listening {
     pub(super) async fn run(self) {
         let mut ticks = tokio::time::interval(Duration::from_millis(ASK_EVERY_MS));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut was_remote: Option<Instant> = None;
         loop {
             ticks.tick().await;
             let leadership = *self.leadership.borrow();
             let is_short = self.room.left() != RoomLeft::Ample;
-            self.elections
-                .lock()
-                .set_turn(if is_short { Turn::Last } else { Turn::ByRank });
+            let is_remote = self.links.lock().is_leader_remote();
+            was_remote = is_remote
+                .then(Instant::now)
+                .or(was_remote.filter(|at| at.elapsed() < REMOTE_HOLDS));
+            self.elections.lock().set_turn(if is_short || was_remote.is_some() {
+                Turn::Last
+            } else {
+                Turn::ByRank
+            });
             if !leadership.is_self {
                 continue;
             }
@@ -56,7 +68,8 @@ impl Listening {
                 hearing.set_round_trip(round_trip);
                 (hearing.ask(leadership.term, now), hearing.take_news())
             };
-            let resigns = !deaf && is_short && self.somebody_has_room() && self.hearing.lock().make_way(now);
+            let resigns =
+                !deaf && (is_short || is_remote) && self.somebody_has_room() && self.hearing.lock().make_way(now);
             for news in news {
                 match news {
                     News::IsSilent(id) => tracing::warn!("server {id} of this group does not answer this leader"),
@@ -69,7 +82,12 @@ impl Listening {
                     "no quorum answers this leader: it falls silent so that another can be elected"
                 );
             }
-            if resigns {
+            if resigns && is_remote {
+                tracing::warn!(
+                    term = leadership.term,
+                    "this leader is far from the majority: it falls silent so that a server there can be elected"
+                );
+            } else if resigns {
                 tracing::warn!(
                     term = leadership.term,
                     "this leader's disk is nearly full: it falls silent so that a server with room can be elected"

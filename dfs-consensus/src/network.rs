@@ -42,10 +42,10 @@ pub(super) const KIND_HELLO: u8 = 5;
 pub(super) const KIND_RESIGN: u8 = 6;
 /// Asks where the receiver's log ends. See `joining`.
 pub(super) const KIND_LOG_END: u8 = 7;
-/// Asks a follower which other followers it does not reach.
-pub(super) const KIND_UNREACHED: u8 = 8;
+/// Asks a follower for its round trips to the other followers.
+pub(super) const KIND_LINKS: u8 = 8;
 /// An older server would log that question as an error of configuration.
-pub(super) const UNREACHED_PROTOCOL: u32 = 37;
+pub(super) const LINKS_PROTOCOL: u32 = 37;
 
 /// Deadline for questions about an election. A server that does not answer in time is not counted.
 pub(super) const ASK_DEADLINE: Duration = Duration::from_millis(100);
@@ -81,6 +81,11 @@ pub trait Transport: Send + Sync + 'static {
     /// The longest round trip to a server of the group. Zero if all are near. Deadlines grow with
     /// it.
     fn round_trip(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// The shortest round trip to that server in the last seconds. Zero if it is near.
+    fn distance(&self, _to: MetaId) -> Duration {
         Duration::ZERO
     }
 

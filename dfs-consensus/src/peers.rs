@@ -14,7 +14,7 @@ use dfs_net::{Endpoint, NetError, Peer};
 use parking_lot::Mutex;
 use tracing::error;
 
-use super::network::{KIND_UNREACHED, Transport, UNREACHED_PROTOCOL};
+use super::network::{KIND_LINKS, LINKS_PROTOCOL, Transport};
 
 #[derive(Debug, thiserror::Error)]
 enum Fault {
@@ -102,7 +102,7 @@ impl BetweenServers {
 impl Transport for BetweenServers {
     async fn send(&self, to: MetaId, kind: u8, body: Vec<u8>, deadline: Duration) -> Result<Vec<u8>> {
         let (peer, address) = self.peer(to).ok_or(Fault::NotConfigured(to))?;
-        if kind == KIND_UNREACHED && peer.protocol() < Some(UNREACHED_PROTOCOL) {
+        if kind == KIND_LINKS && peer.protocol() < Some(LINKS_PROTOCOL) {
             return Err(ErrorCode::Incompatible.into());
         }
         let answer = if self.endpoint.name().role == Role::Keys {
@@ -143,8 +143,11 @@ impl Transport for BetweenServers {
     fn round_trip(&self) -> Duration {
         let me = MetaId(self.endpoint.name().number);
         let others: Vec<_> = self.places.lock().keys().copied().filter(|&id| id != me).collect();
-        let distances = others.into_iter().filter_map(|id| Some(self.peer(id)?.0.distance()));
-        distances.max().unwrap_or_default()
+        others.into_iter().map(|id| self.distance(id)).max().unwrap_or_default()
+    }
+
+    fn distance(&self, to: MetaId) -> Duration {
+        self.peer(to).map_or(Duration::ZERO, |(peer, _)| peer.distance())
     }
 
     fn farthest(&self) -> Option<dfs_common::timing::Link> {

@@ -37,7 +37,7 @@ use super::listening::{Listening, SelfReports};
 use super::log::{Log, LogStore};
 use super::machine::MachineStore;
 use super::network::{Canvassed, KIND_APPEND, KIND_HELLO, KIND_LOG_END, KIND_MAY_I_STAND, KIND_RESIGN};
-use super::network::{KIND_SNAPSHOT_PART, KIND_UNREACHED, KIND_VOTE, LinkFactory, Transport};
+use super::network::{KIND_LINKS, KIND_SNAPSHOT_PART, KIND_VOTE, LinkFactory, Transport};
 use super::options::{RaftOptions, raft_config};
 use super::queues::{BarrierReply, MAX_WAITING_COMMANDS, MAX_WAITING_READERS, Proposal};
 use super::queues::{confirm_reads, propose_batches, stopped};
@@ -167,6 +167,7 @@ impl RaftConsensus {
 
     fn listening(&self, hearing: Arc<Mutex<Hearing>>, options: &RaftOptions) -> Listening {
         Listening {
+            links: Arc::clone(&self.links),
             me: self.me,
             members: self.members.clone(),
             transport: self.transport.clone(),
@@ -435,9 +436,9 @@ impl Consensus for RaftConsensus {
             }
             // This includes everything that this server has acknowledged, or sent as a leader.
             KIND_LOG_END => dfs_common::codec::encode(&self.log.state().1),
-            KIND_UNREACHED => {
+            KIND_LINKS => {
                 let others = &self.members - &[self.me, from].into();
-                dfs_common::codec::encode(&links::unreached(&self.transport, others).await)
+                dfs_common::codec::encode(&links::measure(&self.transport, others).await)
             }
             KIND_HELLO => {
                 let round_trip_ms = body.try_into().map_or(0, u16::from_le_bytes);

@@ -479,7 +479,7 @@ const EXPLANATIONS: [Explanation; HealthCode::ALL.len()] = [
     entry(
         HealthCode::LinkSlow,
         Health::Degraded,
-        "A round trip is longer than dfs supports",
+        "A link is broken, or slower than dfs supports",
         [
             "Two servers are over 250 ms apart or cut off from each other, or a mount is over 500 ms from a server.",
             "Elections and failovers may not end, and a mount loses its caches. From about 600 ms on, nothing \

@@ -44,6 +44,11 @@ fn broken_links_in_a_group_are_reported_and_a_deposed_leader_keeps_nobody() {
 }
 
 #[test]
+fn a_leader_behind_a_slow_link_makes_way() {
+    script("remote-leader.sh");
+}
+
+#[test]
 fn health_is_true_and_its_remedies_work() {
     script("operator.sh 1 4");
 }
