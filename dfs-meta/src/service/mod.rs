@@ -19,6 +19,7 @@ mod grants;
 mod leader;
 mod observed;
 mod owner;
+mod properties;
 mod purges;
 mod request_error;
 mod requester;

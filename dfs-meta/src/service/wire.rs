@@ -8,28 +8,23 @@ use std::time::Duration;
 use async_trait::async_trait;
 use dfs_common::config::{ClusterConfig, Pacing};
 use dfs_common::wire::Lane;
-use dfs_common::wire::audit::AuditRequest;
-use dfs_common::wire::gateway::GatewayRequest;
-use dfs_common::wire::lease::LeasedRequest;
-use dfs_common::wire::meta::{MetaRequest, Once, Update, UpdateId};
-use dfs_common::wire::namespace::NamespaceOp;
+use dfs_common::wire::meta::{MetaRequest, UpdateId};
 use dfs_common::wire::observe::{About, SpanKind};
 use dfs_common::wire::storage::{StorageRequest, StorageResponse};
 use dfs_common::wire::warrant::Deed;
 use dfs_common::{Incarnation, NodeName, Result, StorageId, codec};
-use dfs_consensus::ByzantineConsensus;
 use dfs_crypto::Signer;
 use dfs_metrics::{METADATA, Operation};
-use dfs_net::{Class, Endpoint, Incoming, Outgoing, Service, Weight};
+use dfs_net::{Endpoint, Incoming, Outgoing, Service, Weight};
 use dfs_tasks::Span;
 
 use super::access::certificates::Gate;
-use super::request_error::RequestError;
-
 use super::audit::asker;
 use super::cluster::metrics;
 use super::cluster::speakers::Caller;
 use super::dispatch;
+use super::properties::properties;
+use super::request_error::RequestError;
 use super::shared::{Shared, StorageCaller};
 
 /// Typical size of a directory page with names and attributes.
@@ -53,69 +48,14 @@ impl Service for Requests {
     type Request = MetaRequest;
 
     fn weight(request: &MetaRequest) -> Weight {
-        let directories = match request {
-            MetaRequest::Read { reads, .. } | MetaRequest::Leased(LeasedRequest::Read { reads, .. }) => {
-                reads.iter().filter(|read| read.is_long()).count()
-            }
-            MetaRequest::Conflicts { .. }
-            | MetaRequest::Trash { .. }
-            | MetaRequest::DataOwners(_)
-            | MetaRequest::Hold(_)
-            | MetaRequest::FileEvents { .. }
-            | MetaRequest::Usage { .. }
-            | MetaRequest::Snapshots(_)
-            | MetaRequest::Audit(_) => 1,
-            _ => 0,
-        };
-        let (class, changes) = match request {
-            // A mount must report these before it can give up a hold, and has little time for that.
-            // So they do not wait behind its own questions.
-            MetaRequest::Changes(changes) => (Class::Bulk, changes.len()),
-            MetaRequest::Release(_) => (Class::Bulk, 1),
-            MetaRequest::Change(change) if matches!(change.op, NamespaceOp::ReturnHolds { .. }) => (Class::Bulk, 1),
-            MetaRequest::Change(_)
-            | MetaRequest::Leased(LeasedRequest::Change(_))
-            | MetaRequest::Hold(_)
-            | MetaRequest::Reserve { .. }
-            | MetaRequest::Abandon { .. }
-            | MetaRequest::AllowInodes(_) => (Class::Short, 1),
-            // Here clients ask every server themselves. Their votes would count as a light client,
-            // for whose sake a mount is delayed.
-            MetaRequest::Consensus { kind, .. } if ByzantineConsensus::sends(*kind) => (Class::Upkeep, 0),
-            // Programs cause any number of these, and renewals of leases must not wait for them.
-            MetaRequest::WriteLease(request) if !request.wanted.is_empty() => (Class::Short, 0),
-            MetaRequest::Read { .. }
-            | MetaRequest::Leased(_)
-            | MetaRequest::CallBack(_)
-            | MetaRequest::Capability { .. }
-            | MetaRequest::ReservedCapability(_)
-            | MetaRequest::Update(Once {
-                what: Update::Allow(_), ..
-            })
-            | MetaRequest::Opens { .. }
-            | MetaRequest::FileEvents { .. }
-            | MetaRequest::Usage { .. }
-            | MetaRequest::Snapshots(_)
-            | MetaRequest::Report { .. }
-            | MetaRequest::Lost { .. }
-            | MetaRequest::Transaction(_)
-            | MetaRequest::Gateway(GatewayRequest::Identify(_))
-            | MetaRequest::Consensus { .. } => (Class::Short, 0),
-            _ => (Class::Upkeep, 0),
-        };
+        let it = properties(request);
         Weight {
-            class,
+            class: it.class,
             session: None,
-            indirect_cost: CHANGE_COST * changes as u32 + PAGE_COST * directories as u32,
+            indirect_cost: CHANGE_COST * it.changes as u32 + PAGE_COST * it.pages as u32,
             payload_bytes: size_of::<UpdateId>(),
-            answer_bytes: directories.saturating_mul(PAGE_BYTES),
-            waits: matches!(
-                request,
-                MetaRequest::Routing { .. }
-                    | MetaRequest::Recalls(_)
-                    | MetaRequest::Transaction(_)
-                    | MetaRequest::FileEvents { wait_ms: 1.., .. }
-            ),
+            answer_bytes: it.pages.saturating_mul(PAGE_BYTES),
+            waits: it.waits,
         }
     }
 
@@ -139,7 +79,7 @@ impl Service for Requests {
                 MetaRequest::KeepAlive(message) => Some(Caller::Session(message.session)),
                 _ => None,
             };
-            let class = metrics::class(&request.request);
+            let class = properties(&request.request).metric;
             let about = About {
                 peer: Some(peer),
                 ..About::default()
@@ -169,16 +109,8 @@ impl Service for Requests {
 
 /// A process that asks one server where it must ask four would wait in vain, or believe a liar.
 fn check_mode(shared: &Shared, request: &MetaRequest, copies: Option<UpdateId>) -> Result<()> {
-    let is_for_one = matches!(
-        request,
-        MetaRequest::Consensus { .. }
-            | MetaRequest::Chore(_)
-            | MetaRequest::Damage
-            | MetaRequest::Observe(_)
-            | MetaRequest::Audit(AuditRequest::Sign { .. })
-    );
     match (&shared.byzantine, copies) {
-        (Some(_), None) if !is_for_one => {
+        (Some(_), None) if !properties(request).is_for_one => {
             Err(RequestError::OtherMode("in Byzantine mode", "set `byzantine = true`").into())
         }
         (None, Some(_)) => Err(RequestError::OtherMode("not in Byzantine mode", "remove `byzantine`").into()),

@@ -6,10 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dfs_common::wire::callback::CallbackKind;
-use dfs_common::wire::clones::BaseRequest;
 use dfs_common::wire::lease::LeasedRequest;
 use dfs_common::wire::meta::{AllowanceRequest, MetaRequest, MetaResponse, Once, Update};
-use dfs_common::wire::transaction::{Claim, TransactionRequest};
 use dfs_common::{Capability, ErrorCode, Hold, InodeId, NodeName, PrincipalChange, Reason, Result, SessionId, UserId};
 use dfs_lease::Restriction;
 use dfs_namespace::Obstacle;
@@ -21,6 +19,7 @@ use crate::service::files::sessions::{self, Mount};
 use crate::service::files::volumes;
 use crate::service::grants::caching::check_count;
 use crate::service::grants::held_changes;
+use crate::service::properties::properties;
 use crate::service::request_error::RequestError;
 use crate::service::requester::Requester;
 use crate::service::shared::{Applied, Shared, unexpected};
@@ -50,48 +49,11 @@ impl Reason for Refusal {
     }
 }
 
-/// The session that a request of a client is about.
-fn session_of(request: &MetaRequest) -> Option<SessionId> {
-    match request {
-        MetaRequest::CloseSession { session }
-        | MetaRequest::Read { session, .. }
-        | MetaRequest::Leased(LeasedRequest::Read { session, .. })
-        | MetaRequest::Reserve { session, .. }
-        | MetaRequest::Abandon { session, .. }
-        | MetaRequest::Running { session, .. }
-        | MetaRequest::Update(Once {
-            what: Update::Allow(AllowanceRequest { session, .. }) | Update::KeepBase(BaseRequest { session, .. }),
-            ..
-        })
-        | MetaRequest::Trash { session, .. }
-        | MetaRequest::Opens { session, .. }
-        | MetaRequest::Report { session, .. }
-        | MetaRequest::Upgrade(dfs_common::wire::upgrade::UpgradeRequest::Announce { session, .. })
-        | MetaRequest::Capability { session, .. } => Some(*session),
-        MetaRequest::KeepAlive(message) => Some(message.session),
-        MetaRequest::Changes(changes) => changes.first().map(|change| change.request.session),
-        MetaRequest::Release(hold) | MetaRequest::ReservedCapability(hold) => Some(hold.session),
-        MetaRequest::AllowInodes(request) => Some(request.hold.session),
-        MetaRequest::Hold(request) => Some(request.hold.session),
-        MetaRequest::Change(change) | MetaRequest::Leased(LeasedRequest::Change(change)) => Some(change.session),
-        MetaRequest::Recalls(question) => Some(question.session),
-        MetaRequest::WriteLease(request) => Some(request.session),
-        MetaRequest::CallBack(request) => Some(request.session),
-        MetaRequest::CallbackDone(done) => Some(done.session),
-        MetaRequest::Paused(paused) => Some(paused.session),
-        MetaRequest::Transaction(TransactionRequest::Claim(Claim { id, .. }) | TransactionRequest::End(id)) => {
-            Some(id.session)
-        }
-        MetaRequest::AwaitedLock(awaited) => Some(awaited.lock.owner.session),
-        _ => None,
-    }
-}
-
 /// Checks that a client asks in a session of its own, and that a user's request cannot disturb
 /// others for nothing: it may make them return leases and holds before the namespace refuses it.
 /// Everything else is checked together with the answer; see `dfs_namespace`.
 pub(crate) async fn check(shared: &Arc<Shared>, peer: NodeName, request: &MetaRequest, time: Duration) -> Result<()> {
-    let Some(session) = session_of(request) else {
+    let Some(session) = properties(request).session else {
         return Ok(());
     };
     if let MetaRequest::Changes(changes) = request

@@ -3,64 +3,18 @@
 //! Facts about the whole cluster come from the leader only, so that a server that was cut off does
 //! not contradict it.
 
-use dfs_common::wire::lease::{LeasedAnswer, LeasedRequest};
-use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update};
+use dfs_common::wire::lease::LeasedAnswer;
+use dfs_common::wire::meta::MetaResponse;
 use dfs_common::wire::snapshots::Overdue;
 use dfs_common::{ChainCondition, ChainInfo, Duty, Error, ErrorCode, HealthCode, MemberState, MetaId};
 use dfs_consensus::ConsensusStatus;
-use dfs_metrics::{MetadataRequest, Reading, Readings};
+use dfs_metrics::{Reading, Readings};
 
 use super::status::ALIVE_WITHIN_MS;
 use crate::service::shared::Shared;
 
 /// A server with more entries to apply is still catching up.
 const READY_UNAPPLIED_MAX: u64 = 1_000;
-
-/// The class in which a request is measured. `None`: it waits for news, so its duration says
-/// nothing, or it is about the work of others.
-pub(crate) const fn class(request: &MetaRequest) -> Option<MetadataRequest> {
-    Some(match request {
-        MetaRequest::Routing { .. }
-        | MetaRequest::Recalls(_)
-        | MetaRequest::Transaction(_)
-        | MetaRequest::Report { .. }
-        | MetaRequest::Lost { .. }
-        | MetaRequest::Upgrade(_)
-        | MetaRequest::Observe(dfs_common::wire::observe::Question::History { .. })
-        | MetaRequest::FileEvents { .. } => return None,
-        MetaRequest::Read { .. }
-        | MetaRequest::Leased(LeasedRequest::Read { .. })
-        | MetaRequest::ReservedCapability(_)
-        | MetaRequest::Capability { .. } => MetadataRequest::Read,
-        MetaRequest::Change(_) | MetaRequest::Changes(_) | MetaRequest::Leased(LeasedRequest::Change(_)) => {
-            MetadataRequest::Change
-        }
-        MetaRequest::Reserve { .. }
-        | MetaRequest::Release(_)
-        | MetaRequest::WriteLease(_)
-        | MetaRequest::CallBack(_)
-        | MetaRequest::CallbackDone(_)
-        | MetaRequest::AwaitedLock(_)
-        | MetaRequest::Hold(_)
-        | MetaRequest::AllowInodes(_)
-        | MetaRequest::Running { .. } => MetadataRequest::Lease,
-        MetaRequest::Update(Once {
-            what: Update::OpenSession { .. },
-            ..
-        })
-        | MetaRequest::CloseSession { .. }
-        | MetaRequest::Gateway(_)
-        | MetaRequest::KeepAlive(_) => MetadataRequest::Session,
-        MetaRequest::Heartbeat(_)
-        | MetaRequest::Keys(dfs_common::wire::keys::KeyServerRequest::Report(..))
-        | MetaRequest::ResyncDone { .. }
-        | MetaRequest::Diverged(_)
-        | MetaRequest::Reconciled { .. } => MetadataRequest::Heartbeat,
-        MetaRequest::Consensus { .. } => MetadataRequest::Consensus,
-        // Everything else is rare.
-        _ => MetadataRequest::Admin,
-    })
-}
 
 /// The error in an answer, if it has one.
 pub(crate) fn error(answer: &MetaResponse) -> Option<&Error> {
