@@ -50,7 +50,8 @@ impl Listening {
             ticks.tick().await;
             let leadership = *self.leadership.borrow();
             let is_short = self.room.left() != RoomLeft::Ample;
-            let is_remote = self.links.lock().is_leader_remote();
+            // A nearer server that is short of room would hand the lead back.
+            let is_remote = self.links.lock().is_leader_remote() && self.all_have_room();
             was_remote = is_remote
                 .then(Instant::now)
                 .or(was_remote.filter(|at| at.elapsed() < REMOTE_HOLDS));
@@ -121,6 +122,10 @@ impl Listening {
                 });
             }
         }
+    }
+
+    fn all_have_room(&self) -> bool {
+        self.self_reports.lock().values().all(|(it, _)| !it.room.is_short())
     }
 
     fn somebody_has_room(&self) -> bool {
