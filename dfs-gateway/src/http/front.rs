@@ -3,11 +3,13 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
-use dfs_common::wire::observe::About;
+use dfs_common::wire::observe::{About, Tally};
 use dfs_common::{Error, ErrorCode};
 use dfs_metrics::{GATEWAY, GatewayOperation, Operation};
 use dfs_tasks::Span;
+use dfs_tasks::activity::{self, Ended};
 use hyper::body::Incoming;
 use hyper::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_SECURITY_POLICY,
@@ -47,6 +49,12 @@ fn text(status: StatusCode, text: &str) -> Response<Body> {
 
 fn header(headers: &HeaderMap, name: impl hyper::header::AsHeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
+}
+
+/// The announced length of a body, without the framing of signed chunks.
+fn length(headers: &HeaderMap) -> u64 {
+    let announced = header(headers, "x-amz-decoded-content-length").or_else(|| header(headers, "content-length"));
+    announced.and_then(|it| it.parse().ok()).unwrap_or(0)
 }
 
 fn refusal(error: S3Error) -> Response<Body> {
@@ -128,6 +136,10 @@ impl Front {
             _ => {}
         }
         let operation = self.operation(&request);
+        let (began, sent) = (
+            Instant::now(),
+            (request.method() != Method::HEAD).then(|| length(request.headers())),
+        );
         let (head, body) = request.into_parts();
         let body = Bounded::new(body, &head.headers);
         let withheld = body.withheld();
@@ -171,9 +183,40 @@ impl Front {
             .trace()
             .and_then(|trace| HeaderValue::try_from(trace.id.to_string()).ok());
         headers.extend(id.map(|id| (HeaderName::from_static("x-amz-request-id"), id)));
+        self.count(operation, (began, sent), &response, failure);
         timed.end(failure);
         span.end(failure.map(Error::from).as_ref());
         response
+    }
+
+    /// For the history and `dfs top`. `sent` is `None` for a HEAD, which moves no data.
+    fn count(
+        &self,
+        operation: GatewayOperation,
+        (began, sent): (Instant, Option<u64>),
+        response: &Response<Body>,
+        failure: Option<ErrorCode>,
+    ) {
+        let moved = |kind, bytes| {
+            if operation == kind && response.status().is_success() && sent.is_some() {
+                bytes
+            } else {
+                0
+            }
+        };
+        activity::note(&Ended {
+            uid: u32::MAX,
+            inode: self.options.root,
+            operation: (operation as u8, operation.name()),
+            tally: Tally {
+                count: 1,
+                errors: failure.is_some().into(),
+                read_bytes: moved(GatewayOperation::Get, length(response.headers())),
+                written_bytes: moved(GatewayOperation::Put, sent.unwrap_or(0)),
+                waited_ns: began.elapsed().as_nanos() as u64,
+            },
+            has_failed: failure == Some(ErrorCode::Internal),
+        });
     }
 
     /// The bucket that a request names, and whether it names a key too.
