@@ -5,7 +5,8 @@ use std::env::{var, var_os};
 use std::path::PathBuf;
 use std::process::Command;
 
-const FOLD: &str = "-Wl,--icf=all";
+/// At level 2 it also stores equal strings and names of symbols once.
+const FOLD: &str = "-Wl,--icf=all,-O2";
 
 fn linker_accepts(argument: &str) -> Option<bool> {
     let directory = PathBuf::from(var_os("OUT_DIR")?);

@@ -18,7 +18,7 @@ pub enum Depth {
     Data,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
 pub struct CheckReport {
     pub backups: usize,
     pub packs: usize,

@@ -51,7 +51,7 @@ pub enum Pieces {
     Stored(Vec<BlobRef>),
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Totals {
     /// Everything that has a name.
     pub entries: u64,

@@ -31,7 +31,7 @@ pub struct Pruning {
     pub is_dry_run: bool,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, schemars::JsonSchema)]
 pub struct PruneReport {
     pub removed: BTreeSet<String>,
     pub kept: usize,

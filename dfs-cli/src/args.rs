@@ -1,76 +1,83 @@
 //! The command line. The doc comments of these types are the text of `--help`.
 
-mod access;
-mod audit;
-mod backup;
-mod compliance;
-mod conflicts;
-mod csi;
-mod dev;
-mod feed;
-mod gateway;
-mod health;
-mod import;
-mod keys;
-mod machines;
-mod members;
-mod observe;
-mod planner;
-mod principals;
-mod scrub;
-mod servers;
-mod show;
-mod sla;
-mod snapshot;
-mod traces;
-mod txn;
-mod upgrade;
-mod volumes;
+pub(crate) mod access;
+pub(crate) mod audit;
+pub(crate) mod backup;
+pub(crate) mod compliance;
+pub(crate) mod conflicts;
+pub(crate) mod csi;
+pub(crate) mod feed;
+pub(crate) mod gateway;
+pub(crate) mod health;
+pub(crate) mod import;
+pub(crate) mod keys;
+pub(crate) mod machines;
+pub(crate) mod members;
+pub(crate) mod observe;
+pub(crate) mod planner;
+pub(crate) mod principals;
+pub(crate) mod scrub;
+pub(crate) mod servers;
+pub(crate) mod sla;
+pub(crate) mod snapshot;
+pub(crate) mod traces;
+pub(crate) mod txn;
+pub(crate) mod upgrade;
+pub(crate) mod volumes;
+pub(crate) mod web;
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
-use dfs_common::{ConflictPolicy, Level, Profile, TrashTime};
+use dfs_admin::PathRequest;
+use dfs_admin::cluster::health::EventsRequest;
+use dfs_admin::cluster::session::SessionRequest;
+use dfs_admin::keys::retire::ShredRequest;
+use dfs_admin::namespace::policy::{FloorRequest, PolicyRequest};
+use dfs_admin::namespace::trash::restore::TrashRestore;
+use dfs_admin::observe::history::HistoryRequest;
+use dfs_admin::observe::why::WhyRequest;
+use dfs_admin::principals::manage::{HostRequest, PrincipalRequest};
+use dfs_command::{ClusterArgs, ShowArgs};
+use dfs_daemon::args::{GatewayArgs, GuardArgs, LogArgs, MountArgs, ServeArgs, TraceArgs, UmountArgs};
+use dfs_setup::args::dev::DevVerb;
+use dfs_setup::args::machines::{BootstrapArgs, InitArgs, JoinArgs, RecoverArgs};
+use dfs_setup::args::members::{CredentialsVerb, HomeArgs, LoginArgs};
 
-pub(crate) use access::{AclVerb, TokenVerb};
-pub(crate) use audit::{AuditVerb, WitnessTo};
-pub(crate) use backup::{BackupCreateArgs, BackupRestoreArgs, BackupVerb, ChoiceArgs, DrillArgs, RepositoryArgs};
-pub(crate) use compliance::{ComplianceVerb, Framework, ReportArgs};
-pub(crate) use conflicts::{ConflictsVerb, ResolveArgs};
-pub(crate) use csi::{CsiArgs, CsiVerb};
-pub(crate) use dev::{DataArgs, DevVerb};
-pub(crate) use feed::{DuArgs, FeedRunArgs, FeedVerb, WatchArgs};
-pub(crate) use gateway::{GatewayArgs, NearArgs, S3KeyVerb, S3LimitVerb, S3Verb, WarmArgs, cache_size, domain_name};
-pub(crate) use health::{EventsArgs, HealthArgs, HealthVerb};
-pub(crate) use import::{ImportArgs, TiedArgs};
-pub(crate) use keys::{BackupArgs, CustodiansVerb, KeysArgs, KeysVerb, RestoreArgs, ShredArgs};
-pub(crate) use machines::{BootstrapArgs, DomainArgs, EmptyingArgs, JoinArgs, MachineArgs, MachineVerb, RecoverArgs};
-pub(crate) use members::{CertVerb, ClientVerb, CredentialsVerb, HomeArgs, JoinTokenArgs, LoginArgs, LoginVerb};
-pub(crate) use observe::{BenchArgs, BundleArgs, DebugVerb, ProfileArgs};
-pub(crate) use planner::{GoalArgs, PlanArgs, PlanVerb, RiskArgs};
-pub(crate) use principals::{
-    GroupVerb, MapArgs, NameArgs, NameShowArgs, Named, NoMapArgs, PrincipalVerb, RoleVerb, RosterVerb, UserArgs,
-    UserVerb,
-};
-pub(crate) use scrub::{ScrubArgs, ScrubVerb};
-pub(crate) use servers::{ConvertArgs, EvidenceArgs, MetaArgs, MetaVerb, NodeVerb, ServeArgs, ServerVerb};
-pub(crate) use show::{ClusterArgs, Format, ShowArgs, WhereArgs, seconds};
-pub(crate) use sla::{RecordArgs, SlaArgs, SlaVerb};
-pub(crate) use snapshot::{CloneArgs, InventoryArgs, NamedArgs, PatienceArgs, SnapshotVerb};
-pub(crate) use traces::{
-    ConsoleArgs, Dimension, HistoryArgs, Level as LogLevel, LogsArgs, Order, PeriodArg, TopArgs, TraceArgs, TraceVerb,
-    WhyArgs,
-};
-pub(crate) use txn::{TxnRunArgs, TxnVerb};
-pub(crate) use upgrade::UpgradeVerb;
-pub(crate) use volumes::{LimitArgs, QuotaVerb, VolumeArgs, VolumeVerb};
+use crate::args::access::{AclVerb, TokenVerb};
+use crate::args::audit::AuditVerb;
+use crate::args::backup::BackupVerb;
+use crate::args::compliance::ComplianceVerb;
+use crate::args::conflicts::ConflictsVerb;
+use crate::args::csi::CsiVerb;
+use crate::args::feed::{DuArgs, FeedVerb, WatchArgs};
+use crate::args::gateway::{S3Verb, WarmArgs};
+use crate::args::health::HealthArgs;
+use crate::args::import::{ImportArgs, TiedArgs};
+use crate::args::keys::KeysArgs;
+use crate::args::machines::MachineVerb;
+use crate::args::members::{CertVerb, ClientVerb};
+use crate::args::observe::{BenchArgs, DebugVerb, ProfileArgs};
+use crate::args::planner::{PlanArgs, RiskArgs};
+use crate::args::principals::{GroupVerb, PrincipalVerb, RoleVerb, UserVerb};
+use crate::args::scrub::ScrubVerb;
+use crate::args::servers::{MetaArgs, NodeVerb};
+use crate::args::sla::SlaVerb;
+use crate::args::snapshot::{CloneArgs, InventoryArgs, SnapshotVerb};
+use crate::args::traces::{LogsArgs, TopArgs, TraceVerb};
+use crate::args::txn::TxnVerb;
+use crate::args::upgrade::UpgradeVerb;
+use crate::args::volumes::{QuotaVerb, VolumeVerb};
+use crate::args::web::{ApiArgs, ConsoleArgs};
+use crate::calling::{Action, Query};
 
 const EXIT_CODES: &str =
     "Exit codes: 0 done (health: ok), 1 failed (chain verify: replicas differ), 2 called wrongly, \
     3 the cluster is not healthy, 4 no metadata server answers.
 
-A cluster is found by --cluster FILE, else DFS_CLUSTER, else the last development cluster, else that of dfs login, else /etc/dfs/cluster.toml.";
+A cluster is found by --cluster FILE, else DFS_CLUSTER, else the last development cluster, else that of dfs login, else /etc/dfs/cluster.toml.
+
+A PATH is on a mount, or in the cluster if it is written like dfs:/projects.";
 
 /// dfs, a distributed file system
 #[derive(Debug, Parser)]
@@ -82,22 +89,6 @@ pub(crate) struct Cli {
     pub(crate) tracing: TraceArgs,
     #[command(subcommand)]
     pub(crate) verb: Verb,
-}
-
-/// Where and what to log.
-#[derive(Debug, Args)]
-pub(crate) struct LogArgs {
-    /// What to log: error, warn, info, debug, or a filter as in RUST_LOG [default: info for servers
-    /// and mounts, off for other commands]
-    #[arg(id = "log", long, global = true, value_name = "FILTER", help_heading = "Logging")]
-    pub(crate) filter: Option<String>,
-    /// Log as JSON, one object per line
-    #[arg(id = "log-json", long, global = true, help_heading = "Logging")]
-    pub(crate) json: bool,
-    /// Log to this file. At 16 MiB it is renamed to FILE.1, and three earlier files are kept
-    /// [default: stderr; for a mount in the background, ~/.local/state/dfs/mount-PATH.log]
-    #[arg(id = "log-file", long, global = true, value_name = "FILE", help_heading = "Logging")]
-    pub(crate) file: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -135,7 +126,7 @@ pub(crate) enum Verb {
     /// Run a key server, or manage keys: status, rotation, backup, custodians
     Keys(KeysArgs),
     /// Destroy the key of a file or volume, so that no copy of its data can be read again
-    Shred(ShredArgs),
+    Shred(Query<ShredRequest>),
     /// Show the leader, members, nodes, capacity and chains
     Status(ShowArgs),
     /// Check whether everything is well (exit code 0 only if it is)
@@ -145,7 +136,7 @@ pub(crate) enum Verb {
     /// Plan how many replicas an availability needs, and compare that with the cluster
     Plan(PlanArgs),
     /// List when findings of `dfs health` were raised and cleared
-    Events(EventsArgs),
+    Events(Query<EventsRequest>),
     /// Replication chains: list, show, watch, verify
     #[command(subcommand)]
     Chain(ChainVerb),
@@ -219,9 +210,9 @@ pub(crate) enum Verb {
     /// Print the files of a snapshot as JSON lines, with owners, sizes and times
     Inventory(InventoryArgs),
     /// Show where the chunks of a file are stored
-    Where(WhereArgs),
-    /// Read and decrypt every block of a file on every replica
-    Verify(VerifyArgs),
+    Where(Query<PathRequest>),
+    /// Read and decrypt every block of a file, or of all below a directory, on every replica
+    Verify(Query<PathRequest>),
     /// Read and write levels and the conflict policy, of a file or of new files in a directory
     #[command(subcommand)]
     Policy(PolicyVerb),
@@ -230,10 +221,10 @@ pub(crate) enum Verb {
     User(UserVerb),
     /// Services: users for programs, which have lasting credentials and do not log in
     #[command(subcommand)]
-    Service(PrincipalVerb<NoMapArgs>),
+    Service(PrincipalVerb<PrincipalRequest>),
     /// Mapped hosts: machines that speak for some uids only, and whose root is squashed
     #[command(subcommand)]
-    Host(PrincipalVerb<MapArgs>),
+    Host(PrincipalVerb<HostRequest>),
     /// Roles, which access lists grant permissions to
     #[command(subcommand)]
     Role(RoleVerb),
@@ -265,7 +256,7 @@ pub(crate) enum Verb {
     #[command(subcommand)]
     Conflicts(ConflictsVerb),
     /// Explain a request that failed or was slow: its cause, the next step, and each hop
-    Why(WhyArgs),
+    Why(Query<WhyRequest>),
     /// Show who works and who waits, by user, mount, directory, operation, chain or node
     Top(TopArgs),
     /// Print the recent log lines of all servers and mounts
@@ -277,13 +268,12 @@ pub(crate) enum Verb {
     #[command(subcommand)]
     Sla(SlaVerb),
     /// Show the work of all mounts and the capacity over the last hour, day or month
-    History(HistoryArgs),
+    History(Query<HistoryRequest>),
     /// Run the CSI driver, with which Kubernetes makes and mounts volumes
     #[command(subcommand)]
     Csi(CsiVerb),
-    /// Mount in a temporary directory, until standard input is closed
-    #[command(hide = true)]
-    PrivateMount(ClusterArgs),
+    /// Serve administration over HTTPS, or print a token for that
+    Api(ApiArgs),
     /// Serve a web console: health, charts, users, volumes and more
     Console(ConsoleArgs),
     /// Show what programs ask of a mount, and how long it takes
@@ -337,7 +327,7 @@ pub(crate) enum ChainVerb {
         #[arg(long)]
         until_healthy: bool,
         /// Seconds between two updates
-        #[arg(long, default_value_t = 1.0, value_name = "SECONDS", value_parser = show::fractional_seconds)]
+        #[arg(long, default_value_t = 1.0, value_name = "SECONDS", value_parser = dfs_command::args::fractional_seconds)]
         interval: f64,
         #[command(flatten)]
         show: ShowArgs,
@@ -369,200 +359,47 @@ pub(crate) enum SessionVerb {
     /// List the mounts, with their open files and the time since they were last heard from
     List(ShowArgs),
     /// Show one session, with its locks and leases
-    Show {
-        /// Number from `dfs session list`
-        session: u64,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    Show(Query<SessionRequest>),
     /// End a session: others get its locks at once, and what its mount had not sent is lost
-    Evict {
-        /// Number from `dfs session list`
-        session: u64,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Evict(Action<SessionRequest>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaseVerb {
     /// List the mounts that cache a file or directory, buffer writes to it, hold it, or run a
     /// program from it
-    List(WhereArgs),
+    List(Query<PathRequest>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LockVerb {
     /// List the locks of a file, with the mounts and processes that have them
-    List(WhereArgs),
+    List(Query<PathRequest>),
     /// End the sessions of all mounts that have locks of the file: what they had not sent is lost
-    Break {
-        /// A file on a mount
-        path: PathBuf,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct VerifyArgs {
-    /// A file on a mount, or a directory to verify every regular file below it
-    pub(crate) path: PathBuf,
-    #[command(flatten)]
-    pub(crate) show: ShowArgs,
+    Break(Action<PathRequest>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TrashVerb {
-    /// List what was removed below a directory
-    List {
-        /// A directory on a mount, or a path where one was
-        path: PathBuf,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    /// List what was removed below a directory, which may be gone too
+    List(Query<PathRequest>),
     /// Give a removed file or directory its name again, with everything that was removed from the
     /// directory
-    Restore {
-        /// Where it was; or a directory that still exists, for all that was removed below it
-        path: PathBuf,
-        /// Which one, if several were removed there; otherwise the last
-        #[arg(long)]
-        id: Option<u64>,
-        /// Another place on the same mount
-        #[arg(long, value_name = "PATH")]
-        to: Option<PathBuf>,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Restore(Action<TrashRestore>),
     /// Remove for good what was removed below a directory
-    Empty {
-        /// A directory on a mount, or a path where one was
-        path: PathBuf,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Empty(Action<PathRequest>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyVerb {
     /// Print the policy
-    Get {
-        /// A file or directory on a mount
-        path: PathBuf,
-        /// Output format
-        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
-        output: Format,
-    },
+    Get(Query<PathRequest>),
     /// Change the policy: of a file, for programs that open it from now on; of a directory, for
     /// files created in it from now on
-    #[command(group = clap::ArgGroup::new("what").args(["read", "write", "profile", "conflict", "trash"]).required(true).multiple(true))]
-    Set {
-        /// A file or directory on a mount
-        path: PathBuf,
-        /// What a read must see: ONE (one replica), QUORUM (everything written at QUORUM or ALL),
-        /// ALL
-        #[arg(long, value_name = "LEVEL")]
-        read: Option<Level>,
-        /// How many replicas must have a write before it is acknowledged: ONE, QUORUM, ALL
-        #[arg(long, value_name = "LEVEL")]
-        write: Option<Level>,
-        /// Set both levels: billing (QUORUM, QUORUM), call-records (read ONE, write QUORUM),
-        /// analytics (ONE, ONE)
-        #[arg(long, value_name = "NAME", conflicts_with_all = ["read", "write"])]
-        profile: Option<Profile>,
-        /// What to do with two versions that were written independently: lww (the last write wins),
-        /// keep-both, app (a program merges them)
-        #[arg(long, value_name = "POLICY")]
-        conflict: Option<ConflictPolicy>,
-        /// How long removed files and directories can be restored: a time such as 30m, 12h or 7d,
-        /// or off (the default). New directories in it inherit this
-        #[arg(long, value_name = "TIME")]
-        trash: Option<TrashTime>,
-        /// Also change everything below the directory
-        #[arg(long, short = 'R')]
-        recursive: bool,
-    },
+    Set(Action<PolicyRequest>),
     /// Print or change the lowest level at which any write is acknowledged, whatever a file's
     /// policy or a mount's options say
-    Floor {
-        /// ONE (no floor), QUORUM, ALL (nothing can be written while a replica is away)
-        #[arg(long, value_name = "LEVEL")]
-        write: Option<Level>,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct InitArgs {
-    /// Directory to create; must not exist, or be empty
-    pub(crate) directory: PathBuf,
-    /// A metadata server and the address where the others reach it; repeat for each (usually three)
-    #[arg(long, value_name = "ID=HOST:PORT", required = true)]
-    pub(crate) meta: Vec<String>,
-    /// A storage node and the address where the others reach it; repeat for each (at least three).
-    /// With key servers, they can join later instead
-    #[arg(long, value_name = "ID=HOST:PORT", required_unless_present = "keys")]
-    pub(crate) storage: Vec<String>,
-    /// A key server and the address where the others reach it; repeat for each (usually three).
-    /// Without any, all clients share one key, which can be neither rotated nor destroyed
-    #[arg(long, value_name = "ID=HOST:PORT")]
-    pub(crate) keys: Vec<String>,
-    /// Data directory of every node; `{}` becomes the node's name [default: data beside its
-    /// node.toml]
-    #[arg(long, value_name = "DIR")]
-    pub(crate) data: Option<String>,
-    /// Byzantine mode: exactly four metadata servers, of which one may lie
-    #[arg(long)]
-    pub(crate) byzantine: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct MountArgs {
-    /// An empty directory
-    pub(crate) mount_point: PathBuf,
-    #[command(flatten)]
-    pub(crate) cluster: ClusterArgs,
-    /// Stay in the foreground
-    #[arg(long, short)]
-    pub(crate) foreground: bool,
-    /// ro, rw, nodev (default), dev, nosuid (default), suid, exec, noexec, noatime (default),
-    /// relatime, sync, dirsync, noacl, allow_other, noallow_other; read=LEVEL, write=LEVEL (ONE,
-    /// QUORUM, ALL) or profile=NAME override every file's policy; token=FILE; cache=DIR and
-    /// cache_size=SIZE for a disk cache; rack=NAME and site=NAME to prefer replicas there;
-    /// wait=TIME for a cluster that does not answer yet (80s with _netdev or nofail); remount;
-    /// SELinux contexts (comma-separated). In fstab, write allow_dev and allow_suid for dev and
-    /// suid
-    #[arg(short = 'o', value_name = "OPTIONS")]
-    pub(crate) options: Vec<String>,
-    /// Export metrics for Prometheus at this address, as with -o metrics=ADDRESS:PORT
-    #[arg(long, value_name = "ADDRESS:PORT")]
-    pub(crate) metrics: Option<SocketAddr>,
-    /// Mount only the directory of this token, with its permissions (see: dfs token --help)
-    #[arg(long, value_name = "FILE")]
-    pub(crate) token: Option<PathBuf>,
-    /// Checks everything but mounts nothing, as mount(8) asks with -f
-    #[arg(long, hide = true)]
-    pub(crate) fake: bool,
-    #[arg(long, hide = true)]
-    pub(crate) own_session: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct GuardArgs {
-    pub(crate) mount_point: PathBuf,
-    /// The process that serves the mount
-    pub(crate) process: u32,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct UmountArgs {
-    /// The mount point
-    pub(crate) mount_point: PathBuf,
-    /// Unmount even if it is busy or its cluster is dead: abort operations in progress and detach
-    #[arg(long, short)]
-    pub(crate) force: bool,
+    Floor(Query<FloorRequest>),
 }
 
 #[cfg(test)]

@@ -3,20 +3,15 @@
 use std::fs;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 
 use anyhow::Context;
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, block_on, config, on_signal};
 use dfs_common::Role;
-use dfs_csi::{Commands, Controller, Layout, Node, Service};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use dfs_csi::{Controller, Layout, Node, Service};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::process::Command;
+use tokio_util::sync::CancellationToken;
 
-use crate::args::{ClusterArgs, CsiArgs, CsiVerb};
-use crate::config;
-use crate::failure::{Code, Failure, Outcome};
-use crate::server::serve::on_signal;
-use crate::system::runtime::block_on;
+use crate::args::csi::{CsiArgs, CsiVerb};
 
 pub(crate) fn run(verb: &CsiVerb) -> Outcome {
     match verb {
@@ -34,31 +29,19 @@ fn layout(arguments: &CsiArgs, mount: PathBuf) -> Outcome<Layout> {
 }
 
 async fn controller(arguments: &CsiArgs, cluster: &ClusterArgs) -> Outcome {
-    let (loaded, program) = (config::find(cluster)?, std::env::current_exe()?);
-    layout(arguments, PathBuf::new())?;
+    let (loaded, layout) = (config::find(cluster)?, layout(arguments, "/".into())?);
     let own = loaded.strongest_credentials()?.name();
     if own.role != Role::Admin {
         return Err(Failure::new(format!(
             "{own} is no administrator, so it cannot make volumes"
         )));
     }
-    let listener = listen(arguments).await?;
-    let mut command = Command::new(&program);
-    command.arg("private-mount").env("DFS_CLUSTER", &loaded.path);
-    let mut mount = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-    // Waiting for the child would close it.
-    let _keeps_mount = mount.stdin.take();
-    let mut said = BufReader::new(mount.stdout.take().context("the mount has no output")?).lines();
-    let mount_point = said
-        .next_line()
-        .await?
-        .context("the controller cannot mount the cluster")?;
-    let cluster = loaded.path;
-    let controller = Controller::new(layout(arguments, mount_point.into())?, Commands { program, cluster });
-    tokio::select! {
-        outcome = serve(listener, Service::Controller(controller)) => outcome,
-        _ = mount.wait() => Err(Failure::new("the controller's mount has ended")),
-    }
+    dfs_command::moves::begin(&loaded, own, CancellationToken::new());
+    serve(
+        listen(arguments).await?,
+        Service::Controller(Controller::new(layout, loaded.path)),
+    )
+    .await
 }
 
 async fn listen(arguments: &CsiArgs) -> Outcome<UnixListener> {

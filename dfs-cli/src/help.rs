@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Command, CommandFactory};
+use dfs_command::{Code, Failure, Outcome, files, output};
 
 use crate::args::Cli;
-use crate::failure::{Code, Failure, Outcome};
-use crate::{files, output};
 
 /// Every verb is in one group, which a test checks.
 const GROUPS: &[(&str, &[&str])] = &[
@@ -35,6 +34,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "cert",
             "credentials",
             "csi",
+            "api",
         ],
     ),
     (

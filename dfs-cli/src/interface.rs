@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use clap::{Arg, Command, CommandFactory};
+use dfs_command::Code;
 use dfs_common::config::{CipherLibrary, ClusterConfig, MetaServer, NodeSection, Pacing, WrapperConfig};
 
 use crate::args::Cli;
-use crate::failure::Code;
 
 /// Every way to write an argument, and every value that is named for it.
 fn forms(argument: &Arg) -> Vec<String> {
@@ -150,4 +150,83 @@ fn configuration_keys_are_those_of_the_list() {
             "docs/reference/configuration.md lacks {key}"
         );
     }
+}
+
+/// Each operation must be a verb, whose help becomes its summary.
+#[test]
+fn the_description_of_the_api_is_up_to_date_and_has_lost_nothing() {
+    let dfs = Cli::command();
+    let description = dfs_api::description::describe(&|name| {
+        let verb = name
+            .split(' ')
+            .fold(&dfs, |above, word| above.find_subcommand(word).expect(name));
+        verb.get_about()
+            .unwrap()
+            .to_string()
+            .split(" (exit code")
+            .next()
+            .unwrap()
+            .to_owned()
+    });
+    let (path, text) = (
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/openapi.json"),
+        in_lines(&description, 3) + "\n",
+    );
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        std::fs::write(path, &text).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(path).unwrap() == text,
+        "openapi.json is out of date: run this test with UPDATE_DOCS=1"
+    );
+    let mut promised = BTreeSet::new();
+    let names = |schema: &serde_json::Value| {
+        schema["properties"]
+            .as_object()
+            .into_iter()
+            .flat_map(|it| it.keys().cloned())
+            .collect::<Vec<_>>()
+    };
+    for (route, methods) in description["paths"].as_object().unwrap() {
+        let (method, it) = methods.as_object().unwrap().iter().next().unwrap();
+        let status = it["responses"].as_object().unwrap().keys().min().unwrap();
+        let mut fields = names(&it["requestBody"]["content"]["application/json"]["schema"]);
+        fields.extend(
+            it["parameters"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter_map(|it| Some(it["name"].as_str()?.to_owned())),
+        );
+        promised.extend(
+            fields
+                .iter()
+                .chain([status])
+                .map(|field| format!("{method} {route} {field}")),
+        );
+    }
+    let schemas = description["components"]["schemas"].as_object().unwrap();
+    for (name, schema) in schemas {
+        promised.extend(names(schema).iter().map(|field| format!("{name}.{field}")));
+    }
+    promised.extend(
+        schemas["Error"]["properties"]["code"]["enum"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|code| format!("error {code}")),
+    );
+    dfs_interface::check("API", &promised);
+}
+
+/// One line for each operation and schema, since the program contains this text.
+fn in_lines(value: &serde_json::Value, depth: usize) -> String {
+    let Some(all) = value.as_object().filter(|_| depth > 0) else {
+        return value.to_string();
+    };
+    let lines: Vec<_> = all
+        .iter()
+        .map(|(name, it)| format!("{name:?}: {}", in_lines(it, depth - 1)))
+        .collect();
+    format!("{{\n{}}}", lines.join(",\n"))
 }

@@ -2,65 +2,54 @@
 //! binary.
 //!
 //! A command validates its arguments before it changes anything, reports an error in one line on
-//! stderr, and ends with one of the exit codes of [`failure::Code`].
-#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "rules for the product"))]
+//! stderr, and ends with one of the exit codes of [`Code`].
 
-mod addresses;
 mod args;
 mod audit;
 mod backup;
 mod bench;
 mod bundle;
+mod calling;
 mod cluster;
 mod compliance;
-mod config;
 mod conflicts;
 mod csi;
-mod dev;
-mod failure;
 mod feed;
-mod files;
-mod gateway;
 mod help;
 mod import;
-mod init;
 #[cfg(test)]
 mod interface;
 mod keys;
-mod logging;
 mod machine;
 mod members;
-mod moment;
-mod mount_work;
-mod mounting;
-mod names;
 mod namespace;
 mod observe;
-mod output;
 mod planner;
 mod principals;
 mod profile;
 mod program;
 #[cfg(test)]
 mod reference;
-mod server;
 mod sla;
 mod snapshot;
-mod system;
 mod txn;
 mod upgrade;
+mod web;
 
+use dfs_admin::{Admin, Place};
 use dfs_allocator as _;
+use dfs_command::{Code, Failure, Outcome, files, output, system};
+use dfs_daemon::mounting::{self, guard};
+use dfs_daemon::server::serve;
+use dfs_setup::init;
+use dfs_setup::members::credentials;
 
-use crate::args::{Cli, DebugVerb, Verb};
+use crate::args::members::ClientVerb;
+use crate::args::observe::DebugVerb;
+use crate::args::{Cli, Verb};
 use crate::cluster::{chain, chunks, health, node, resync, scrub, session, tables, verify};
-use crate::failure::{Code, Failure, Outcome};
-use crate::members::credentials;
-use crate::mounting::guard;
-use crate::namespace::{access, du, lease, lock, policy, quota, sync, trash, volume};
-use crate::observe::console;
+use crate::namespace::{access, du, lease, lock, policy, quota, trash, volume};
 use crate::principals::token;
-use crate::server::serve;
 
 fn main() -> std::process::ExitCode {
     // Only the owner may read data, logs and credentials, whatever the shell's umask is.
@@ -73,19 +62,19 @@ fn main() -> std::process::ExitCode {
 #[allow(clippy::too_many_lines, reason = "one line for each verb")]
 fn command(cli: &Cli) -> Outcome {
     match &cli.verb {
-        Verb::Dev(verb) => dev::run(verb),
+        Verb::Dev(verb) => dfs_setup::dev::run(verb),
         Verb::Mount(arguments) => mounting::mount(arguments, &cli.log, &cli.tracing),
         Verb::Umount(arguments) => mounting::umount(arguments),
         Verb::GuardMount(arguments) => guard::run(arguments),
         Verb::Import(arguments) => import::run(arguments),
         Verb::RunTied(arguments) => import::run_tied(arguments),
-        Verb::Bootstrap(arguments) => machine::bootstrap(arguments),
+        Verb::Bootstrap(arguments) => dfs_setup::machine::bootstrap::bootstrap(arguments),
         Verb::Machine(verb) => machine::run(verb),
-        Verb::Recover(arguments) => machine::recover(arguments),
+        Verb::Recover(arguments) => dfs_setup::machine::recover::recover(arguments),
         Verb::Init(arguments) => init::run(arguments),
         Verb::Serve(arguments) => serve::any(arguments, &cli.tracing),
         Verb::Meta(arguments) => match (&arguments.verb, &arguments.serve) {
-            (Some(verb), _) => cluster::byzantine::run(verb),
+            (Some(verb), _) => dfs_setup::servers::byzantine::run(verb),
             (None, Some(serve)) => serve::meta(serve, &cli.tracing),
             (None, None) => Err(needs_config("meta")),
         },
@@ -94,7 +83,7 @@ fn command(cli: &Cli) -> Outcome {
             (None, Some(serve)) => serve::keys(serve, &cli.tracing),
             (None, None) => Err(needs_config("keys")),
         },
-        Verb::Shred(arguments) => keys::shred(arguments),
+        Verb::Shred(arguments) => arguments.print(Admin::shred, keys::show::print),
         Verb::Storage(arguments) => serve::storage(arguments, &cli.tracing),
         Verb::Status(arguments) => tables::show(arguments),
         Verb::Health(arguments) => health::run(arguments),
@@ -105,11 +94,11 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Scrub(verb) => scrub::run(verb),
         Verb::Node(verb) => node::run(verb),
         Verb::Credentials(verb) => credentials::run(verb),
-        Verb::Join(arguments) => members::join::run(arguments),
-        Verb::Client(verb) => members::join::client(verb),
-        Verb::Login(arguments) => members::login::login(arguments),
-        Verb::Logout(arguments) => members::login::logout(arguments),
-        Verb::Whoami(cluster) => members::login::whoami(cluster),
+        Verb::Join(arguments) => dfs_setup::members::join::run(arguments),
+        Verb::Client(ClientVerb::Token(it)) => it.token(Admin::client_token),
+        Verb::Login(arguments) => dfs_setup::members::login::login(arguments),
+        Verb::Logout(arguments) => dfs_setup::members::login::logout(arguments),
+        Verb::Whoami(cluster) => dfs_setup::members::login::whoami(cluster),
         Verb::Cert(verb) => members::cert::run(verb),
         Verb::Resync(verb) => resync::run(verb),
         Verb::Session(verb) => session::run(verb),
@@ -120,39 +109,39 @@ fn command(cli: &Cli) -> Outcome {
         Verb::Clone(arguments) => namespace::clone::run(arguments),
         Verb::Txn(verb) => txn::run(verb),
         Verb::Warm(arguments) => namespace::warm::run(arguments),
-        Verb::Gateway(arguments) => gateway::serve(arguments, &cli.tracing),
-        Verb::S3(verb) => gateway::manage(verb),
+        Verb::Gateway(arguments) => dfs_daemon::gateway::serve(arguments, &cli.tracing),
+        Verb::S3(verb) => principals::s3::manage(verb),
         Verb::Du(arguments) => du::run(arguments),
         Verb::Watch(arguments) => feed::watch(arguments),
         Verb::Feed(verb) => feed::run(verb),
         Verb::Snapshot(verb) => snapshot::run(verb),
         Verb::Backup(verb) => backup::run(verb),
-        Verb::Inventory(arguments) => snapshot::inventory(arguments),
-        Verb::Where(arguments) => chunks::show(arguments),
+        Verb::Inventory(arguments) => snapshot::listing::inventory(arguments),
+        Verb::Where(arguments) => arguments.print(Admin::locate, chunks::print),
         Verb::Verify(arguments) => verify::run(arguments),
         Verb::Policy(verb) => policy::run(verb),
-        Verb::User(verb) => principals::user(verb),
-        Verb::Service(verb) => principals::service(verb),
-        Verb::Host(verb) => principals::host(verb),
-        Verb::Role(verb) => principals::role(verb),
-        Verb::Group(verb) => principals::group(verb),
+        Verb::User(verb) => principals::users::user(verb),
+        Verb::Service(verb) => principals::users::service(verb),
+        Verb::Host(verb) => principals::users::host(verb),
+        Verb::Role(verb) => principals::roster::role(verb),
+        Verb::Group(verb) => principals::roster::group(verb),
         Verb::Quota(verb) => quota::run(verb),
         Verb::Token(verb) => token::run(verb),
         Verb::Volume(verb) => volume::run(verb),
         Verb::Acl(verb) => access::run(verb),
         Verb::Audit(verb) => audit::run(verb),
         Verb::Compliance(verb) => compliance::run(verb),
-        Verb::Sync(args) => sync::run(args),
+        Verb::Sync(args) => files::make_durable(&Place::of_directory(&args.path)?.mount.mount_point).map(|()| Code::Ok),
         Verb::Conflicts(verb) => conflicts::run(verb),
-        Verb::Why(arguments) => observe::why(arguments),
-        Verb::Top(arguments) => observe::top(arguments),
-        Verb::Logs(arguments) => observe::logs(arguments),
-        Verb::Trace(verb) => observe::trace(verb),
+        Verb::Why(arguments) => observe::why::run(arguments),
+        Verb::Top(arguments) => observe::top::run(arguments),
+        Verb::Logs(arguments) => observe::logs::run(arguments),
+        Verb::Trace(verb) => observe::traces::run(verb),
         Verb::Sla(verb) => sla::run(verb),
-        Verb::Console(arguments) => console::run(arguments),
-        Verb::History(arguments) => observe::history(arguments),
+        Verb::Console(arguments) => web::console(arguments),
+        Verb::History(arguments) => arguments.print(Admin::history, observe::history::print),
         Verb::Csi(verb) => csi::run(verb),
-        Verb::PrivateMount(cluster) => mounting::private::run(cluster),
+        Verb::Api(arguments) => web::api(arguments),
         Verb::Profile(arguments) => profile::run(arguments),
         Verb::Bench(arguments) => bench::run(arguments),
         Verb::Debug(DebugVerb::Bundle(arguments)) => bundle::run(arguments),

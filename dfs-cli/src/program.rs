@@ -8,15 +8,16 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::FromArgMatches;
 use clap::error::ErrorKind;
+use dfs_command::{Code, Failure, Outcome, output};
+use dfs_daemon::logging::bound::{BoundedFormat, Lines};
+use dfs_daemon::logging::file::LogFile;
+use dfs_daemon::mounting;
 use rustix::process::DumpableBehavior;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 use crate::args::{Cli, Verb};
-use crate::failure::{Code, Failure, Outcome};
-use crate::logging::bound::{Bounded, Lines};
-use crate::logging::file::LogFile;
-use crate::{help, mounting, output};
+use crate::help;
 
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>, command: fn(&Cli) -> Outcome) -> ExitCode {
     let arguments: Vec<_> = arguments.collect();
@@ -79,6 +80,7 @@ fn start_log(cli: &Cli) -> Outcome<()> {
     let default = match cli.verb {
         Verb::Meta(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
         Verb::Keys(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
+        Verb::Api(ref arguments) if arguments.verb.is_none() => SERVER_LOG,
         Verb::Storage(_) | Verb::Serve(_) | Verb::Csi(_) | Verb::Console(_) => SERVER_LOG,
         Verb::Mount(ref mount) if mount.foreground => MOUNT_LOG,
         Verb::Gateway(_) => GATEWAY_LOG,
@@ -105,6 +107,6 @@ fn start_log(cli: &Cli) -> Outcome<()> {
         .with_ansi(is_terminal);
     let lines = if log.json { Lines::JsonObjects } else { Lines::Text };
     let format = tracing_subscriber::fmt::format().with_ansi(is_terminal);
-    let set = builder.event_format(Bounded::new(format, lines)).try_init();
+    let set = builder.event_format(BoundedFormat::new(format, lines)).try_init();
     set.map_err(|error| Failure::new(format!("cannot set up logging: {error}")))
 }

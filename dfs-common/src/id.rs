@@ -10,7 +10,7 @@ use crate::error::{Error, ErrorCode, Reason};
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, schemars::JsonSchema)]
         #[serde(transparent)]
         pub struct $name(pub $inner);
 
@@ -149,7 +149,7 @@ impl SessionId {
 ///
 /// A file's key is bound to it, so whoever creates a file must know the id beforehand. Each session
 /// therefore has numbers of its own (docs/internals/chains.md).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct DataId {
     /// The session that chose the number. [`SessionId::SYSTEM`]: the metadata group did.
     pub origin: SessionId,
@@ -336,7 +336,7 @@ impl fmt::Debug for StoreId {
 }
 
 /// The role that a certificate grants to its holder.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     Meta,

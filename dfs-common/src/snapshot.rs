@@ -151,7 +151,7 @@ impl fmt::Display for SnapshotName {
 }
 
 /// Who has made a snapshot, and therefore removes it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum MadeBy {
     Administrator,

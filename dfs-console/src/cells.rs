@@ -59,9 +59,9 @@ pub(crate) fn list(value: &Value) -> &[Value] {
 
 pub(crate) fn mood(state: &str) -> &'static str {
     match state {
-        "ok" | "up" | "leader" | "follower" | "serving" | "cleared" | "low" | "enabled" | "met" => "good",
+        "ok" | "up" | "leader" | "follower" | "serving" | "cleared" | "low" | "enabled" | "met" | "done" => "good",
         "degraded" | "raised" | "medium" | "syncing" | "waiting" | "joining" | "behind" | "disabled" => "poor",
-        "notice" | "idle" | "-" => "plain",
+        "notice" | "idle" | "running" | "-" => "plain",
         _ => "bad",
     }
 }

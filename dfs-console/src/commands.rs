@@ -1,129 +1,140 @@
-//! Runs `dfs` for the console, with one set of credentials.
+//! Runs the operation that a command of a page names.
 
-use std::path::PathBuf;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_admin::operation::{Kind, Operation};
+use dfs_admin::report::Transcript;
+use dfs_admin::table::OPERATIONS;
+use dfs_api::callers::Caller;
+use dfs_api::routes::Api;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{Child, Command};
-use tokio::sync::{Mutex, Semaphore};
-use tokio::time::timeout;
 
+use crate::cells::plain;
 use crate::template::Word;
 
-const RUNNING_MAX: usize = 4;
+/// A longer job goes on in the background.
+const JOB_WAIT: Duration = Duration::from_secs(20);
 
-/// With the wait for a turn. Commands end by their own deadlines before that.
-const DEADLINE: Duration = Duration::from_secs(40);
-
-/// The exit code of a command that has worked, and has found the cluster degraded.
-const DEGRADED: i32 = 3;
+/// Stands for a command in the section that lists the visitor's jobs.
+pub(crate) const JOBS: &str = "jobs";
 
 #[derive(Debug)]
-pub struct Commands {
-    program: PathBuf,
-    cluster: PathBuf,
-    turns: Arc<Semaphore>,
-    /// For commands that take a path. It ends when its standard input is closed.
-    mount: Mutex<Option<(Child, String)>>,
+pub(crate) struct Commands {
+    pub(crate) api: Arc<Api>,
+    pub(crate) caller: Caller,
 }
 
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).trim().to_owned()
+fn parse(words: &[Word]) -> Result<(&'static Operation, clap::ArgMatches), String> {
+    let texts = words.iter().map(|word| match word {
+        Word::Text(text) | Word::Path(text) => text.clone(),
+        Word::Secret(text) => format!("--passphrase={text}"),
+    });
+    // `dfs risk` needs it, because it can also examine a file.
+    let texts: Vec<_> = texts.filter(|text| text != "--live").collect();
+    let named = |count| {
+        Some((
+            OPERATIONS.iter().find(|it| it.name.split(' ').eq(&texts[..count]))?,
+            &texts[count..],
+        ))
+    };
+    let (operation, arguments) = (1..=texts.len())
+        .rev()
+        .find_map(named)
+        .ok_or("there is no such operation")?;
+    Ok((operation, operation.parse(arguments).map_err(|it| it.line())?))
 }
 
 impl Commands {
-    #[must_use]
-    pub fn new(program: PathBuf, cluster: PathBuf) -> Self {
-        Self {
-            program,
-            cluster,
-            turns: Arc::new(Semaphore::new(RUNNING_MAX)),
-            mount: Mutex::default(),
-        }
-    }
-
-    /// With other credentials, and turns of their own.
-    pub(crate) fn with_cluster(&self, cluster: PathBuf) -> Self {
-        Self::new(self.program.clone(), cluster)
-    }
-
-    fn command(&self) -> Command {
-        let mut command = Command::new(&self.program);
-        command.env("DFS_CLUSTER", &self.cluster);
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        command
-    }
-
-    /// What the command prints, or else its line of error.
-    pub(crate) async fn run(&self, words: &[Word]) -> Result<String, String> {
-        let late = |_| format!("dfs {} has not answered in time", Word::line(words));
-        timeout(DEADLINE, self.run_in_turn(words)).await.map_err(late)?
-    }
-
     pub(crate) async fn json(&self, words: &[Word]) -> Result<Value, String> {
-        let words = [words, &[Word::Text("--output=json".into())]].concat();
-        serde_json::from_str(&self.run(&words).await?).map_err(|error| format!("the answer is not understood: {error}"))
+        if words == Word::of(JOBS) {
+            return Ok(self
+                .api
+                .jobs
+                .of(self.caller.identity.name)
+                .iter()
+                .map(|it| it.view())
+                .collect());
+        }
+        let (operation, values) = parse(words)?;
+        let answer = self
+            .api
+            .callers
+            .run(self.caller.clone(), operation, values, Transcript::default());
+        answer.await.map_err(|it| it.message)
     }
 
-    async fn run_in_turn(&self, words: &[Word]) -> Result<String, String> {
-        let (mut command, mut input, mut mount_point) = (self.command(), String::new(), None);
-        for word in words {
-            match word {
-                Word::Text(text) => drop(command.arg(text)),
-                Word::Path(path) => drop(command.arg(mount_point.insert(self.mount_point().await?).clone() + path)),
-                Word::Secret(line) => input = format!("{line}\n"),
-            }
-        }
-        let _turn = self.turns.acquire().await;
-        let failed = |error| format!("{} cannot be started: {error}", self.program.display());
-        let mut child = command.kill_on_drop(true).spawn().map_err(failed)?;
-        if let Some(mut stdin) = child.stdin.take() {
-            // A command that refuses its arguments reads nothing.
-            let _ = stdin.write_all(input.as_bytes()).await;
-        }
-        let done = child.wait_with_output().await.map_err(failed)?;
-        // People know the paths of the cluster, not those of this mount.
-        let shown = |bytes| match &mount_point {
-            Some(mount_point) => text(bytes)
-                .replace(&format!("{mount_point}/"), "/")
-                .replace(mount_point, "/"),
-            None => text(bytes),
+    /// The answer for people, or else the error.
+    pub(crate) async fn run(&self, words: &[Word]) -> Result<String, String> {
+        let (operation, values) = parse(words)?;
+        let work = |transcript| self.api.callers.run(self.caller.clone(), operation, values, transcript);
+        let (ending, mut lines) = if operation.kind == Kind::Job {
+            let job = self
+                .api
+                .jobs
+                .start(self.caller.identity.name, operation.name, None, work)
+                .map_err(|it| it.message)?;
+            let Ok(ending) = tokio::time::timeout(JOB_WAIT, job.end()).await else {
+                return Ok(format!(
+                    "Begun: dfs {}\nIt goes on; the page Events lists your jobs.",
+                    Word::line(words)
+                ));
+            };
+            (ending, job.transcript.notes())
+        } else {
+            let transcript = Transcript::default();
+            (work(transcript.clone()).await, transcript.notes())
         };
-        match done.status.code() {
-            Some(0 | DEGRADED) => Ok(shown(&done.stdout)),
-            _ => Err(shown(&done.stderr)),
-        }
+        let answer = ending.map_err(|it| [&[it.message], &lines[..]].concat().join("\n"))?;
+        lines.extend(
+            answer
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter(|(_, it)| it.is_string() || it.is_number())
+                .map(|(name, it)| match name.as_str() {
+                    "message" => plain(it),
+                    _ => format!("{name}: {}", plain(it)),
+                }),
+        );
+        Ok(format!("Done: dfs {}\n{}", Word::line(words), lines.join("\n")))
     }
+}
 
-    async fn mount_point(&self) -> Result<String, String> {
-        let mut mount = self.mount.lock().await;
-        if let Some((child, path)) = &mut *mount
-            && matches!(child.try_wait(), Ok(None))
-        {
-            return Ok(path.clone());
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_section_and_button_names_an_operation_and_its_fields() {
+        let example = |key: &str| {
+            match key {
+                "code" => "NODE_DOWN",
+                "period" => "day",
+                "since" | "time" => "1h",
+                "keep" => "daily=3",
+                "permissions" => "read",
+                "session" | "bytes" | "inodes" | "rate" | "count" => "7",
+                "id" | "access_key" => "0123456789abcdef0123456789abcdef",
+                "role" => "",
+                _ => "name",
+            }
+            .to_owned()
+        };
+        for page in crate::pages::PAGES {
+            let sections = page.sections.iter().map(|it| it.command).filter(|it| *it != JOBS);
+            let kind = |command| {
+                parse(&crate::template::fill(command, example).unwrap())
+                    .expect(command)
+                    .0
+                    .kind
+            };
+            assert!(
+                sections.map(kind).all(|it| it == Kind::Read),
+                "viewers see {}",
+                page.name
+            );
+            assert!(page.actions().all(|it| kind(it.command) != Kind::Read));
         }
-        let mut child = self
-            .command()
-            .arg("private-mount")
-            .spawn()
-            .map_err(|it| it.to_string())?;
-        let mut path = String::new();
-        if let Some(stdout) = child.stdout.take() {
-            let _ = BufReader::new(stdout).read_line(&mut path).await;
-        }
-        if path.is_empty() {
-            let said = child.wait_with_output().await.map(|done| text(&done.stderr));
-            return Err(format!(
-                "the console cannot mount the cluster: {}",
-                said.unwrap_or_default()
-            ));
-        }
-        Ok(mount.insert((child, path.trim_end().to_owned())).1.clone())
     }
 }

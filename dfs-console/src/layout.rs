@@ -1,15 +1,7 @@
 //! What a page is made of. `pages` has the pages themselves.
 
+use dfs_api::callers::Standing;
 use serde_json::Value;
-
-/// What somebody may do, from least to most.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Standing {
-    /// Commands run with the user's own credentials, so the cluster decides.
-    User,
-    Viewer,
-    Operator,
-}
 
 /// How a value is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,8 +71,7 @@ impl Action {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Body {
     Table(&'static [Column]),
-    /// What the command prints for people.
-    Printed,
+
     /// Health, capacity and load, from `status` and `history`.
     Summary,
     Charts,

@@ -1,7 +1,7 @@
-//! What people look at: the web console, the screen of `dfs top`, and progress bars.
+//! What people look at: the web console, and the screen of `dfs top`.
 //!
-//! Nothing here talks to a cluster. The console runs `dfs` commands, so it can do only what they
-//! can, and leaves the same audit records (docs/internals/processes.md).
+//! The console calls the operations of `dfs-admin`, so it can do only what commands can, and leaves
+//! the same audit records (docs/internals/processes.md).
 
 mod cells;
 mod charts;
@@ -11,16 +11,10 @@ mod logins;
 mod overview;
 mod pages;
 mod picture;
-mod progress;
 mod render;
 mod screen;
 mod server;
 mod template;
-mod tls;
 
-pub use commands::Commands;
-pub use logins::Roles;
-pub use progress::Progress;
 pub use screen::{Key, Screen, Sheet};
 pub use server::{Options, Tokens, serve};
-pub use tls::Certificate;

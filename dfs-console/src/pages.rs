@@ -61,6 +61,13 @@ fn is_filled(list: &Value) -> bool {
     list.as_array().is_some_and(|list| !list.is_empty())
 }
 
+fn has_duty(machine: &Value, duty: &str) -> bool {
+    crate::cells::list(&machine["duties"]).iter().any(|it| it == duty)
+}
+
+const REPOSITORY: Input = ("Repository", "to", "s3://bucket/dfs");
+const PASSPHRASE: Input = ("Passphrase", "passphrase", "");
+
 const FINDINGS: [Column; 5] = [
     ("Severity", "severity", State),
     ("Code", "code", Text),
@@ -74,7 +81,11 @@ const LIMITS: [Input; 2] = [
     ("Files and directories", "inodes", "1000000, or none"),
 ];
 const ROLES: Input = ("Roles, with spaces between them", "roles", "engineer analyst");
-const CHARTS: Section = Section::new("Work of all mounts", "history --period={period}", Body::Charts);
+const CHARTS: Section = Section::new(
+    "Work of all mounts and gateways",
+    "history --period={period}",
+    Body::Charts,
+);
 const PICTURE: Section = Section::new("Machines, disks and chains", "status", Body::Picture);
 
 #[rustfmt::skip]
@@ -90,7 +101,7 @@ pub(crate) const PAGES: &[Page] = &[
         ]),
     ]).live(),
     Page::new("Cluster", "health", "Health", &[
-        Section::table("Findings", "health detail", "/findings", &[
+        Section::table("Findings", "health", "/findings", &[
             FINDINGS[0], FINDINGS[1], FINDINGS[2], FINDINGS[3], FINDINGS[4], ("Muted for", "muted_seconds", Seconds),
         ]).arranged(grouped).or("Nothing needs attention.").each(&[
             Action::new("Mute for 4 h", "health mute {code} --for 4h").when(|it| it["muted_seconds"].is_null()),
@@ -98,6 +109,21 @@ pub(crate) const PAGES: &[Page] = &[
         ]),
     ]).live(),
     Page::new("Cluster", "nodes", "Nodes", &[
+        Section::table("Machines", "machine list", "", &[
+            ("Name", "name", Text), ("State", "state", State), ("Duty", "duties", Text), ("Servers", "servers", Text),
+            ("Used", "used_bytes", ShareOf("total_bytes")),
+        ]).each(&[
+            Action::new("Maintain machine", "machine maintenance {name}").when(|it| has_duty(it, "active")),
+            Action::new("Machine is back", "machine maintenance {name} --end").when(|it| has_duty(it, "maintenance")),
+            Action::new("Drain machine", "machine drain {name}").when(|it| has_duty(it, "active"))
+                .warns("All its data moves to other machines."),
+            Action::new("Undrain machine", "machine undrain {name}").when(|it| has_duty(it, "draining")),
+            Action::new("Replace", "machine replace {name} --yes")
+                .warns("This makes a token. A machine that joins with it takes over, and this one's servers end for good."),
+        ]).all(&[
+            Action::new("Add machines", "machine add --count={count} --for={time}")
+                .with(&[("How many", "count", "1"), ("The token lasts", "time", "1h")]),
+        ]),
         Section::table("Storage nodes", "status", "/storage", &[
             ("Name", "name", Text), ("State", "state", State), ("Duty", "duty", Text), ("Machine", "machine", Text),
             ("Address", "address", Text), ("Used", "used_bytes", ShareOf("total_bytes")),
@@ -221,9 +247,13 @@ pub(crate) const PAGES: &[Page] = &[
             ("Volume", "volume_path", Text), ("State of", "created_at", Text), ("Snapshot", "name", Text),
             ("Only it holds", "exclusive_bytes", Bytes),
         ]).arranged(|rows| keep(rows, |it| it["made_by"] == "backup"))
-            .or("None. Backups need a repository's passphrase, so they are made by: dfs backup create").each(&[
+            .all(&[
+            Action::new("Make a repository", "backup init {to} {<passphrase}").with(&[REPOSITORY, PASSPHRASE]),
+            Action::new("Back up", "backup create {/path} --to={to!} --keep={keep} {<passphrase}")
+                .with(&[("Directory", "path", "/projects"), REPOSITORY, ("Then keep only", "keep", "daily=30"), PASSPHRASE]),
+        ]).each(&[
             Action::new("Stop", "backup stop {/path} --to={to!}")
-                .with(&[("Directory", "path", "/projects"), ("Repository", "to", "s3://bucket/dfs")])
+                .with(&[("Directory", "path", "/projects"), REPOSITORY])
                 .warns("The cluster expects no more backups there. The next one would read everything again."),
         ]),
     ]).live(),
@@ -254,7 +284,7 @@ pub(crate) const PAGES: &[Page] = &[
             Action::new("Set roles", "user set {name} --role={roles*!}").with(&[ROLES]),
             Action::new("Clear roles", "user set {name} --role").when(|it| is_filled(&it["roles"]))
                 .warns("The user loses what these roles grant."),
-            Action::new("Set passphrase", "user passphrase {name} {<passphrase}").with(&[("Passphrase", "passphrase", "")]),
+            Action::new("Set passphrase", "user passphrase {name} {<passphrase}").with(&[PASSPHRASE]),
             Action::new("Disable", "user disable {name}").when(|it| it["disabled"] == false)
                 .warns("The user's mounts end now, with their unsent writes."),
             Action::new("Enable", "user enable {name}").when(|it| it["disabled"] == true),
@@ -320,12 +350,23 @@ pub(crate) const PAGES: &[Page] = &[
         CHARTS,
     ]).live(),
     Page::new("Analysis", "events", "Events", &[
+        Section::table("Your jobs", crate::commands::JOBS, "", &[
+            ("Began", "began", Text), ("Operation", "operation", Text), ("State", "state", State),
+            ("Done", "progress/done", Count), ("Of", "progress/total", Count), ("Error", "error/message", Text),
+        ]),
         Section::table("Events", "events --since={since}", "", &[
             ("Time", "time", Text), ("Change", "change", State), ("Code", "code", Text), ("What", "detail", Text),
         ]),
     ]).asks(&[("Since", "since", "12h")]),
     Page::new("Analysis", "traces", "Traces", &[
-        Section::new("Why", "why {id}", Body::Printed),
+        Section::table("Why", "why {id}", "", &[
+            ("Operation", "operation", Text), ("Path", "path", Text), ("Took", "took_ns", Nanoseconds),
+            ("Cause", "cause", Text), ("Next step", "next", Text),
+        ]),
+        Section::table("Hops", "why {id}", "/hops", &[
+            ("At", "start_ns", Nanoseconds), ("Took", "took_ns", Nanoseconds), ("Where", "node", Text),
+            ("What", "what", Text), ("Times", "count", Count), ("Error", "error", Text),
+        ]),
         Section::table("Slow and failed requests", "trace list", "", &[
             ("Time", "time", Text), ("Mount", "mount", Text), ("Operation", "operation", Text),
             ("Took", "took_ns", Nanoseconds), ("Error", "error", Text), ("Trace", "trace", Link("/traces?id=")),

@@ -1,20 +1,20 @@
-//! Turns what commands print into HTML. The templates escape every value.
+//! Turns the answers of operations into HTML. The templates escape every value.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use askama::Template;
+use dfs_api::callers::Standing;
 use futures_util::future::join_all;
 use serde_json::Value;
 
 use crate::cells::{Cell, cell, in_address, plain};
 use crate::charts::{Chart, charts};
 use crate::commands::Commands;
-use crate::layout::{Action, Body, Column, Input, Page, Section, Standing};
+use crate::layout::{Action, Body, Column, Input, Page, Section};
 use crate::overview::{Card, cards};
 use crate::pages::PAGES;
 use crate::picture::{Picture, picture};
-use crate::template::{self, Unfit, Word};
+use crate::template::{self, FieldError, Word};
 
 /// Of a longer list, a table shows the end.
 const ROWS_MAX: usize = 200;
@@ -29,13 +29,13 @@ pub(crate) struct Visitor {
     /// `None`: they have come with one of the console's tokens.
     pub(crate) user: Option<String>,
     pub(crate) standing: Standing,
-    pub(crate) commands: Arc<Commands>,
+    pub(crate) commands: Commands,
     pub(crate) form_token: String,
 }
 
 /// What one request asks for.
 #[derive(Debug)]
-pub(crate) struct Asked {
+pub(crate) struct PageRequest {
     pub(crate) page: &'static Page,
     pub(crate) query: Fields,
     pub(crate) visitor: Visitor,
@@ -68,7 +68,7 @@ struct Table {
 #[derive(Debug)]
 enum Content {
     Failed(String),
-    Printed(String),
+
     Table(Table),
     Cards(Vec<Card>),
     Charts(Vec<Chart>),
@@ -76,7 +76,7 @@ enum Content {
 }
 
 #[derive(Debug)]
-struct Shown {
+struct SectionView {
     section: &'static Section,
     command: String,
     content: Content,
@@ -86,14 +86,14 @@ struct Shown {
 #[derive(Debug, Template)]
 #[template(path = "sections.html")]
 struct Sections<'a> {
-    asked: &'a Asked,
-    sections: Vec<Shown>,
+    asked: &'a PageRequest,
+    sections: Vec<SectionView>,
 }
 
 #[derive(Debug, Template)]
 #[template(path = "page.html")]
-struct Whole<'a> {
-    asked: &'a Asked,
+struct PageView<'a> {
+    asked: &'a PageRequest,
     groups: Vec<Vec<&'static Page>>,
     notice: Option<&'a Result<String, String>>,
     sections: String,
@@ -107,7 +107,7 @@ pub(crate) struct LoginPage<'a> {
     pub(crate) refusal: &'a str,
 }
 
-impl Asked {
+impl PageRequest {
     fn typed(&self, key: &str) -> String {
         self.query.get(key).cloned().unwrap_or_default()
     }
@@ -136,7 +136,7 @@ impl Asked {
             .filter(|it| it.seen_from <= self.visitor.standing)
             .collect();
         let groups = pages.chunk_by(|one, other| one.group == other.group);
-        let whole = Whole {
+        let whole = PageView {
             asked: self,
             groups: groups.map(<[_]>::to_vec).collect(),
             notice,
@@ -150,39 +150,29 @@ impl Asked {
         let all = self.page.sections.iter();
         let wanted: Vec<_> = all.map(|section| (section, words(section.command))).collect();
         // Sections share the answer of a command.
-        let commands = wanted
-            .iter()
-            .filter_map(|(section, words)| Some((words.as_ref().ok()?, matches!(section.body, Body::Printed))));
+        let commands = wanted.iter().filter_map(|(_, words)| words.as_ref().ok());
         let answers = commands
             .collect::<BTreeSet<_>>()
             .into_iter()
-            .map(async |(words, is_printed)| {
-                let commands = &self.visitor.commands;
-                let answer = if is_printed {
-                    commands.run(words).await.map(Value::from)
-                } else {
-                    commands.json(words).await
-                };
-                (words.clone(), answer)
-            });
+            .map(async |words| (words.clone(), self.visitor.commands.json(words).await));
         let answers: BTreeMap<_, _> = join_all(answers).await.into_iter().collect();
         let history = words(HISTORY).ok().and_then(|words| answers.get(&words)?.as_ref().ok());
         let shown = wanted.iter().enumerate().filter_map(|(place, (section, words))| {
             let (command, answer) = match words {
-                Err(Unfit::Missing(_)) => return None,
+                Err(FieldError::Missing(_)) => return None,
                 Err(unfit) => (String::new(), &Err(unfit.to_string())),
                 Ok(words) => (Word::line(words), &answers[words]),
             };
             let buttons = answer
                 .as_ref()
                 .map(|all| self.buttons(section.of_all, all, &place.to_string()));
-            Some(Shown {
+            Some(SectionView {
                 section,
                 command,
                 buttons: buttons.unwrap_or_default(),
                 content: match (answer, section.body) {
                     (Err(error), _) => Content::Failed(error.clone()),
-                    (Ok(text), Body::Printed) => Content::Printed(plain(text)),
+
                     (Ok(all), Body::Table(columns)) => Content::Table(self.table((place, section), columns, all)),
                     (Ok(status), Body::Summary) => Content::Cards(cards(status, history.unwrap_or(&Value::Null))),
                     (Ok(history), Body::Charts) => Content::Charts(charts(history)),

@@ -14,16 +14,17 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::sse::{Event, Sse};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
+use dfs_api::callers::Standing;
+use dfs_api::routes::Api;
+use dfs_api::tls::Certificate;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
 use crate::commands::Commands;
-use crate::layout::Standing;
-use crate::logins::{Logins, Roles};
+use crate::logins::Logins;
 use crate::pages::PAGES;
-use crate::render::{Asked, Fields, LoginPage, Visitor};
+use crate::render::{Fields, LoginPage, PageRequest, Visitor};
 use crate::template::{self, Word};
-use crate::tls::{Certificate, TlsListener};
 
 const LIVE_EVERY: Duration = Duration::from_secs(2);
 
@@ -43,17 +44,15 @@ pub struct Tokens {
 
 #[expect(missing_debug_implementations, reason = "it has a closure, and secrets")]
 pub struct Options {
-    pub commands: Commands,
+    pub api: Arc<Api>,
     pub tokens: Tokens,
-    pub roles: Roles,
-    /// The cluster's address for `dfs login`.
-    pub login_address: Option<String>,
+
     pub certificate: Option<Certificate>,
 }
 
 #[derive(Debug)]
 struct Console {
-    commands: Arc<Commands>,
+    api: Arc<Api>,
     tokens: Tokens,
     logins: Logins,
     /// It has the port, so that two consoles on one host do not replace each other's.
@@ -106,10 +105,14 @@ impl Console {
     }
 
     async fn visitor(&self, cookie: &str) -> Result<Visitor, Refusal> {
+        let commands = |caller| Commands {
+            api: Arc::clone(&self.api),
+            caller,
+        };
         let with_token = |standing| Visitor {
             user: None,
             standing,
-            commands: Arc::clone(&self.commands),
+            commands: commands(self.api.callers.owner()),
             form_token: if standing == Standing::Operator {
                 self.tokens.form.clone()
             } else {
@@ -121,32 +124,28 @@ impl Console {
         } else if same(cookie, &self.tokens.viewer) {
             return Ok(with_token(Standing::Viewer));
         }
-        let found = self.logins.find(cookie, &self.commands).await;
-        let (login, standing) = found.ok_or_else(|| self.login_page(""))?;
+        let found = self.logins.find(cookie, &self.api.callers).await;
+        let (login, caller) = found.ok_or_else(|| self.login_page(""))?;
         Ok(Visitor {
             user: Some(login.user.clone()),
-            standing,
-            commands: Arc::clone(if standing == Standing::User {
-                &login.commands
-            } else {
-                &self.commands
-            }),
+            standing: caller.standing,
+            commands: commands(caller),
             form_token: login.form_token.clone(),
         })
     }
 
-    async fn asked(&self, headers: &HeaderMap, name: &str, query: Fields) -> Result<Asked, Refusal> {
+    async fn asked(&self, headers: &HeaderMap, name: &str, query: Fields) -> Result<PageRequest, Refusal> {
         let visitor = self.visitor(self.cookie_in(headers)).await?;
         let page = PAGES.iter().find(|page| page.name == name);
         let page = page.ok_or_else(|| refusal(StatusCode::NOT_FOUND, "There is no such page."))?;
         if visitor.standing < page.seen_from {
             return Err(refusal(StatusCode::FORBIDDEN, "None of your roles may see this page."));
         }
-        Ok(Asked { page, query, visitor })
+        Ok(PageRequest { page, query, visitor })
     }
 }
 
-async fn page(asked: &Asked, notice: Option<&Result<String, String>>) -> Result<Html<String>, Refusal> {
+async fn page(asked: &PageRequest, notice: Option<&Result<String, String>>) -> Result<Html<String>, Refusal> {
     let html = asked.whole(notice).await.map(Html);
     html.map_err(|_| refusal(StatusCode::INTERNAL_SERVER_ERROR, "The page cannot be made."))
 }
@@ -155,8 +154,8 @@ async fn page(asked: &Asked, notice: Option<&Result<String, String>>) -> Result<
 pub async fn serve(listener: TcpListener, options: Options, stop: impl Future<Output = ()>) -> io::Result<()> {
     let (address, has_tls) = (listener.local_addr()?, options.certificate.is_some());
     let console = Arc::new(Console {
-        logins: Logins::new(&options.commands, options.roles, options.login_address),
-        commands: Arc::new(options.commands),
+        logins: Logins::default(),
+        api: options.api,
         tokens: options.tokens,
         cookie: format!("dfs-{}=", address.port()),
         has_tls,
@@ -178,18 +177,22 @@ pub async fn serve(listener: TcpListener, options: Options, stop: impl Future<Ou
         .route("/{page}/live", get(follow))
         .layer(axum::middleware::map_response(harden))
         .with_state(Arc::clone(&console));
-    let served = async {
-        match options.certificate {
-            Some(certificate) => axum::serve(TlsListener::new(listener, certificate), router).await,
-            None => axum::serve(listener, router).await,
-        }
+    // Others on the network could read its tokens.
+    let router = if console.is_private {
+        router.merge(Arc::clone(&console.api).router())
+    } else {
+        router
     };
-    let outcome = tokio::select! {
+    let served = dfs_api::tls::serve(
+        listener,
+        router,
+        options.certificate,
+        console.api.callers.authority().to_vec(),
+    );
+    tokio::select! {
         outcome = served => outcome,
         () = stop => Ok(()),
-    };
-    console.logins.end_all();
-    outcome
+    }
 }
 
 #[allow(clippy::unused_async, reason = "axum awaits it")]
@@ -239,9 +242,9 @@ async fn log_in(
     }
     let cookie = console
         .logins
-        .begin(field(&form, "user"), field(&form, "passphrase"))
+        .begin(&console.api.callers, field(&form, "user"), field(&form, "passphrase"))
         .await;
-    Ok(console.admit(&cookie.map_err(|why| console.login_page(why.trim_start_matches("dfs: ")))?))
+    Ok(console.admit(&cookie.map_err(|why| console.login_page(&why))?))
 }
 
 async fn log_out(State(console): State<Arc<Console>>, headers: HeaderMap) -> Result<Response, Refusal> {
@@ -290,11 +293,10 @@ async fn act(
         Err(unfit) => Err(format!("Failed: {unfit}")),
         Ok(words) => {
             let line = Word::line(&words);
-            // The audit trail names the console's certificate, and this line the person.
+
             tracing::info!(user = visitor.user, command = line, "a button of the console");
             let done = visitor.commands.run(&words).await;
-            done.map(|said| format!("Done: dfs {line}\n{said}"))
-                .map_err(|why| format!("Failed: {why}"))
+            done.map_err(|why| format!("Failed: {why}"))
         }
     };
     page(&asked, Some(&notice)).await

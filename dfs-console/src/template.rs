@@ -9,7 +9,7 @@
 //! | `--option={key}` | may be empty, which drops the option; `{key!}` requires it |
 //! | `{key*}` | is a list, with spaces between its items |
 //! | `{/key}` | is a path in the cluster |
-//! | `{<key}` | goes to standard input |
+//! | `{<key}` | is a passphrase, which is never shown |
 
 const VALUE_MAX_BYTES: usize = 4096;
 
@@ -30,21 +30,28 @@ impl Word {
     pub(crate) fn line(words: &[Self]) -> String {
         let is_plain = |it: char| it.is_alphanumeric() || "-_=/.,:@%+".contains(it);
         let shown = words.iter().filter_map(|word| match word {
-            Self::Text(text) | Self::Path(text) if text.chars().all(is_plain) => Some(text.clone()),
-            Self::Text(text) | Self::Path(text) => Some(format!("'{}'", text.replace('\'', r"'\''"))),
+            Self::Text(text) => Some(text.clone()),
+            Self::Path(path) => Some(format!("dfs:{path}")),
             Self::Secret(_) => None,
+        });
+        let shown = shown.map(|text| {
+            if text.chars().all(is_plain) {
+                text
+            } else {
+                format!("'{}'", text.replace('\'', r"'\''"))
+            }
         });
         shown.collect::<Vec<_>>().join(" ")
     }
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Unfit {
+pub(crate) enum FieldError {
     Missing(&'static str),
     Wrong(&'static str, &'static str),
 }
 
-impl std::fmt::Display for Unfit {
+impl std::fmt::Display for FieldError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Missing(key) => write!(f, "the field \"{key}\" is empty"),
@@ -63,7 +70,7 @@ pub(crate) fn keys(template: &'static str) -> impl Iterator<Item = &'static str>
     template.split(' ').filter_map(placeholder).map(|(.., key)| key)
 }
 
-pub(crate) fn fill(template: &'static str, value_of: impl Fn(&str) -> String) -> Result<Vec<Word>, Unfit> {
+pub(crate) fn fill(template: &'static str, value_of: impl Fn(&str) -> String) -> Result<Vec<Word>, FieldError> {
     let mut words = Vec::new();
     for word in template.split(' ') {
         let Some((option, inner, key)) = placeholder(word) else {
@@ -78,14 +85,14 @@ pub(crate) fn fill(template: &'static str, value_of: impl Fn(&str) -> String) ->
             typed.trim()
         };
         if value.len() > VALUE_MAX_BYTES || value.contains(['\0', '\n']) {
-            return Err(Unfit::Wrong(key, "must be one line of at most 4,096 bytes"));
+            return Err(FieldError::Wrong(key, "must be one line of at most 4,096 bytes"));
         } else if value.is_empty() && (option.is_empty() || inner.ends_with('!')) {
-            return Err(Unfit::Missing(key));
+            return Err(FieldError::Missing(key));
         } else if inner.starts_with('<') {
             words.push(Word::Secret(value.to_owned()));
         } else if inner.starts_with('/') {
             if value.split('/').any(|name| name == "..") {
-                return Err(Unfit::Wrong(key, "must not contain .."));
+                return Err(FieldError::Wrong(key, "must not contain .."));
             }
             words.push(Word::Path(format!("/{}", value.trim_start().trim_start_matches('/'))));
         } else {
@@ -94,7 +101,7 @@ pub(crate) fn fill(template: &'static str, value_of: impl Fn(&str) -> String) ->
             let items = value.split(|it| is_between(it) && inner.contains('*'));
             for item in items.filter(|item| !item.is_empty()) {
                 if option.is_empty() && item.starts_with('-') {
-                    return Err(Unfit::Wrong(key, "must not begin with a hyphen"));
+                    return Err(FieldError::Wrong(key, "must not begin with a hyphen"));
                 }
                 words.push(Word::Text(format!("{option}{item}")));
             }
@@ -118,7 +125,7 @@ pub(crate) fn values_in<'l>(template: &'static str, line: &'l str) -> Option<Vec
 mod tests {
     use super::*;
 
-    fn filled(template: &'static str, value: &str) -> Result<Vec<Word>, Unfit> {
+    fn filled(template: &'static str, value: &str) -> Result<Vec<Word>, FieldError> {
         fill(template, |_| value.to_owned())
     }
 

@@ -1,20 +1,15 @@
 //! Makes, expands and removes volumes. Each call can be repeated, also after it was cut off.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::XattrFlags;
-use serde::Deserialize;
-
-use crate::commands::Commands;
-use crate::layout::{Busy, Layout, Name, flags_for, page};
+use crate::cluster::{Cluster, wait};
+use crate::layout::{Layout, Name, Turns, flags_for, page};
 use crate::messages::{
     Capacity, CapacityRange, Confirmed, ContentSource, CreateVolume, Empty, ExpandVolume, Id, List, OneVolume,
     ValidateCapabilities, Validated, Volume, VolumeCapability, Volumes,
 };
-use crate::status::{Answer, Code, failed, required};
+use crate::status::{Answer, Code, required};
 
 /// For a request without a size.
 const DEFAULT_BYTES: i64 = 1 << 30;
@@ -28,15 +23,16 @@ const OF_POLICY: [&str; 3] = ["profile", "read", "write"];
 
 #[derive(Debug)]
 pub struct Controller {
-    pub(crate) layout: Layout,
-    pub(crate) commands: Commands,
-    pub(crate) busy: Busy,
+    layout: Layout,
+    file: PathBuf,
+    busy: Turns,
 }
 
-#[derive(Debug, Deserialize)]
-struct Listed {
-    path: Option<PathBuf>,
-    limit_bytes: Option<i64>,
+/// One call to the controller.
+pub(crate) struct Call<'a> {
+    pub(crate) layout: &'a Layout,
+    pub(crate) busy: &'a Turns,
+    pub(crate) cluster: &'a Cluster,
 }
 
 fn size_in(range: Option<&CapacityRange>) -> Answer<i64> {
@@ -62,24 +58,34 @@ fn options(parameters: &BTreeMap<String, String>, keys: &[&str]) -> Vec<String> 
     chosen.map(|(key, value)| format!("--{key}={value}")).collect()
 }
 
-/// Names reach the metadata group a moment after their calls.
-pub(crate) fn make_durable(directory: &Path) -> Answer<()> {
-    File::open(directory)
-        .and_then(|it| it.sync_all())
-        .map_err(failed("sync", directory))
+impl Controller {
+    /// `layout` begins at the root of the cluster, which `file` describes.
+    #[must_use]
+    pub fn new(layout: Layout, file: PathBuf) -> Self {
+        let busy = Turns::default();
+        Self { layout, file, busy }
+    }
+
+    pub(crate) fn call<T>(&self, work: impl FnOnce(Call<'_>) -> Answer<T>) -> Answer<T> {
+        let Self { layout, file, busy } = self;
+        Cluster::with(file, |cluster| work(Call { layout, busy, cluster }))
+    }
 }
 
-impl Controller {
-    #[must_use]
-    pub fn new(layout: Layout, commands: Commands) -> Self {
-        let busy = Busy::default();
-        Self { layout, commands, busy }
+impl Call<'_> {
+    pub(crate) fn existing(&self, id: &str) -> Answer<Name> {
+        self.layout.existing(id, |path| self.cluster.exists(path))
     }
 
     /// The sizes of the driver's volumes, also of unfinished and deleted ones. 0: it has no limit.
     pub(crate) fn sizes(&self) -> Answer<BTreeMap<Name, i64>> {
-        let all = self.commands.list::<Vec<Listed>>("volume list")?.into_iter();
-        let own = all.filter_map(|it| Some((self.layout.name_of(&it.path?)?, it.limit_bytes.unwrap_or(0))));
+        let all = wait(self.cluster.admin().volume_list(&dfs_admin::messages::Empty {}))?.into_iter();
+        let own = all.filter_map(|it| {
+            Some((
+                self.layout.name_of(it.path.as_ref())?,
+                it.limit_bytes.unwrap_or(0).try_into().unwrap_or(i64::MAX),
+            ))
+        });
         Ok(own.collect())
     }
 
@@ -103,12 +109,11 @@ impl Controller {
         let origin = blake3::hash(serde_json::json!([ids, parameters]).to_string().as_bytes());
 
         let _turn = self.busy.take(&name)?;
-        if self.layout.exists(&self.layout.data(&name))? {
-            let (path, mut found) = (self.layout.volume(&name), [0; 32]);
-            rustix::fs::getxattr(&path, ORIGIN, &mut found).map_err(failed("read", &path))?;
+        if self.cluster.exists(&self.layout.data(&name))? {
+            let found = wait(self.cluster.at(&self.layout.volume(&name)).xattr(ORIGIN))?;
             bytes = self.sizes()?.get(&name).copied().unwrap_or(0);
             let range = request.capacity_range.clone().unwrap_or_default();
-            if origin != found || bytes < range.required_bytes || (1..bytes).contains(&range.limit_bytes) {
+            if origin != found[..] || bytes < range.required_bytes || (1..bytes).contains(&range.limit_bytes) {
                 return Err(Code::AlreadyExists.because(format!("{name} has another size, source or parameters")));
             }
         } else if let Err(failure) = self.make(&name, (bytes, &parameters), &source, origin.as_bytes()) {
@@ -116,7 +121,6 @@ impl Controller {
             let _ = self.discard(&name);
             return Err(failure);
         }
-        make_durable(&self.layout.volume(&name))?;
         let volume = Some(Volume {
             capacity_bytes: bytes,
             id: name.to_string(),
@@ -135,8 +139,7 @@ impl Controller {
         let (path, filling) = (self.layout.volume(name), self.layout.filling(name));
         let root = self.layout.mount.join(&self.layout.root);
         // Users of the nodes have no business there.
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&root);
-        made.map_err(failed("create", &root))?;
+        wait(self.cluster.at(&root).make_directories(0o700))?;
         self.remove_tree(&filling)?;
         let verb = if self.sizes()?.contains_key(name) {
             "volume set"
@@ -144,31 +147,30 @@ impl Controller {
             "volume create"
         };
         let limits = [options(parameters, &OF_VOLUME), vec![format!("--bytes={bytes}")]].concat();
-        self.commands.run(verb, &path, &limits)?;
+        self.cluster.run(verb, &path, &limits)?;
         let policy = options(parameters, &OF_POLICY);
         if !policy.is_empty() {
-            self.commands.run("policy set", &path, &policy)?;
+            self.cluster.run("policy set", &path, &policy)?;
         }
-        rustix::fs::setxattr(&path, ORIGIN, origin, XattrFlags::empty()).map_err(failed("mark", &path))?;
+        wait(self.cluster.at(&path).set_xattr(ORIGIN, origin, &|_| None))?;
         match (&source.snapshot, &source.volume) {
             (Some(snapshot), _) => self.copy_snapshot(&snapshot.id, &filling)?,
             (_, Some(volume)) => self.copy_volume(&volume.id, name)?,
             // Pods run with any uid, unless the volume has an owner.
-            _ => make_empty(
-                &path,
-                &filling,
-                if parameters.contains_key("owner") { 0o755 } else { 0o777 },
-            )
-            .map_err(failed("create", &filling))?,
+            _ => {
+                let (owner, directory) = (wait(self.cluster.at(&path).look_up())?, self.cluster.at(&filling));
+                wait(directory.make_directories(if parameters.contains_key("owner") { 0o755 } else { 0o777 }))?;
+                wait(directory.set_owner(owner.uid, Some(owner.gid)))?;
+            }
         }
-        fs::rename(&filling, self.layout.data(name)).map_err(failed("rename", &filling))
+        self.cluster.rename(&filling, &self.layout.data(name))
     }
 
     pub(crate) fn delete(&self, request: &Id) -> Answer<Empty> {
         if let Some(name) = Name::parse(required("the volume's id", &request.id)?) {
             let (_turn, data) = (self.busy.take(&name)?, self.layout.data(&name));
-            if self.layout.exists(&data)? {
-                fs::rename(&data, self.layout.filling(&name)).map_err(failed("rename", &data))?;
+            if self.cluster.exists(&data)? {
+                self.cluster.rename(&data, &self.layout.filling(&name))?;
             }
             self.discard(&name)?;
         }
@@ -179,22 +181,21 @@ impl Controller {
     /// takes the empty volume along.
     pub(crate) fn discard(&self, name: &Name) -> Answer<()> {
         let path = self.layout.volume(name);
-        if !self.layout.exists(&path)? || self.layout.exists(&self.layout.data(name))? {
+        if !self.cluster.exists(&path)? || self.cluster.exists(&self.layout.data(name))? {
             return Ok(());
         }
         self.remove_tree(&self.layout.filling(name))?;
-        make_durable(&path)?;
         if !self.sizes()?.contains_key(name) {
-            return fs::remove_dir(&path).map_err(failed("remove", &path));
+            return wait(self.cluster.at(&path).remove());
         } else if self.remove_scaffolding(name)? == 0 {
-            self.commands.run("volume remove", &path, &["--with-files".into()])?;
+            self.cluster.run("volume remove", &path, &["--with-files".into()])?;
         }
         Ok(())
     }
 
     fn remove_tree(&self, path: &Path) -> Answer<()> {
-        if self.layout.exists(path)? {
-            fs::remove_dir_all(path).map_err(failed("remove", path))?;
+        if self.cluster.exists(path)? {
+            wait(self.cluster.at(path).remove_tree(0))?;
         }
         Ok(())
     }
@@ -205,10 +206,10 @@ impl Controller {
         let wanted = size_in(Some(
             range.ok_or_else(|| Code::InvalidArgument.because("the size is missing"))?,
         ))?;
-        let name = self.layout.existing(&request.volume_id)?;
+        let name = self.existing(&request.volume_id)?;
         let _turn = self.busy.take(&name)?;
         let bytes = self.sizes()?.get(&name).map_or(wanted, |&present| present.max(wanted));
-        self.commands
+        self.cluster
             .run("volume set", &self.layout.volume(&name), &[format!("--bytes={bytes}")])?;
         Ok(Capacity { bytes })
     }
@@ -218,7 +219,7 @@ impl Controller {
             required("the volume's id", &request.volume_id)?,
             check(&request.capabilities)?,
         );
-        self.layout.existing(id)?;
+        self.existing(id)?;
         let capabilities = request.capabilities.clone();
         Ok(Validated {
             confirmed: checked.is_ok().then_some(Confirmed { capabilities }),
@@ -234,7 +235,7 @@ impl Controller {
                 id: name.to_string(),
                 source: None,
             });
-            if self.layout.exists(&self.layout.data(&name))? {
+            if self.cluster.exists(&self.layout.data(&name))? {
                 all.push(OneVolume { volume });
             }
         }
@@ -243,14 +244,7 @@ impl Controller {
     }
 
     pub(crate) fn capacity(&self) -> Answer<Capacity> {
-        let bytes = self.layout.room()?.try_into().unwrap_or(i64::MAX);
+        let bytes = self.cluster.free_bytes()?.try_into().unwrap_or(i64::MAX);
         Ok(Capacity { bytes })
     }
-}
-
-fn make_empty(volume: &Path, directory: &Path, mode: u32) -> std::io::Result<()> {
-    let owner = fs::metadata(volume)?;
-    fs::create_dir(directory)?;
-    std::os::unix::fs::chown(directory, Some(owner.uid()), Some(owner.gid()))?;
-    fs::set_permissions(directory, fs::Permissions::from_mode(mode))
 }

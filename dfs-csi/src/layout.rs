@@ -84,26 +84,25 @@ impl Layout {
         match path.symlink_metadata() {
             Ok(_) => Ok(true),
             Err(error) => {
-                self.room()?;
+                self.check_mount()?;
                 let is_absent = error.kind() == io::ErrorKind::NotFound;
                 is_absent.then_some(false).ok_or_else(|| failed("read", path)(error))
             }
         }
     }
 
-    /// Free bytes in the cluster.
-    pub(crate) fn room(&self) -> Answer<u64> {
+    fn check_mount(&self) -> Answer<()> {
         let away = |why: String| Code::Unavailable.because(format!("{} is no mount of dfs{why}", self.mount.display()));
         let found = rustix::fs::statfs(&self.mount).map_err(|error| away(format!(" that works: {error}")))?;
         if u64::try_from(found.f_type) != Ok(FUSE_SUPER_MAGIC) {
             return Err(away(String::new()));
         }
-        Ok(found.f_bavail.saturating_mul(found.f_bsize.try_into().unwrap_or(0)))
+        Ok(())
     }
 
-    pub(crate) fn existing(&self, id: &str) -> Answer<Name> {
+    pub(crate) fn existing(&self, id: &str, exists: impl Fn(&Path) -> Answer<bool>) -> Answer<Name> {
         match Name::parse(id) {
-            Some(volume) if self.exists(&self.data(&volume))? => Ok(volume),
+            Some(volume) if exists(&self.data(&volume))? => Ok(volume),
             _ => Err(Code::NotFound.because(format!("there is no volume {id:?}"))),
         }
     }
@@ -158,11 +157,11 @@ pub(crate) fn page<T>(mut all: Vec<T>, asked: &List) -> Answer<(Vec<T>, String)>
 
 /// What calls are working on. Kubernetes repeats a call that takes long.
 #[derive(Debug, Default)]
-pub(crate) struct Busy(Mutex<BTreeSet<String>>);
+pub(crate) struct Turns(Mutex<BTreeSet<String>>);
 
-pub(crate) struct Turn<'b>(&'b Busy, String);
+pub(crate) struct Turn<'b>(&'b Turns, String);
 
-impl Busy {
+impl Turns {
     pub(crate) fn take(&self, what: impl std::fmt::Display) -> Answer<Turn<'_>> {
         if !self.0.lock().insert(what.to_string()) {
             return Err(Code::Aborted.because(format!("another call is still working on {what}")));

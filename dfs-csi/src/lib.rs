@@ -1,9 +1,9 @@
 //! The CSI driver, through which Kubernetes makes and mounts volumes (docs/guides/kubernetes.md).
 //!
 //! The driver keeps no state, and serves no mount that a pod uses. So it can be killed at any time.
-//! The controller runs `dfs` commands, and a node only binds directories of a mount that is there.
+//! The controller calls `dfs-admin`, and a node only binds directories of a mount that is there.
 
-mod commands;
+mod cluster;
 mod controller;
 mod grpc;
 mod layout;
@@ -13,7 +13,6 @@ mod service;
 mod snapshots;
 mod status;
 
-pub use commands::Commands;
 pub use controller::Controller;
 pub use grpc::serve;
 pub use layout::Layout;

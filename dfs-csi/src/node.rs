@@ -9,7 +9,7 @@ use rustix::fs::StatVfsMountFlags;
 use rustix::io::Errno;
 use rustix::mount::{self, MountFlags, UnmountFlags};
 
-use crate::layout::{Busy, Layout, Name, flags_for};
+use crate::layout::{Layout, Name, Turns, flags_for};
 use crate::messages::{Condition, Empty, Publish, Published, Usage, VolumeStats};
 use crate::status::{Answer, Code, failed, required};
 
@@ -20,7 +20,7 @@ const INODES: i32 = 2;
 pub struct Node {
     pub(crate) id: String,
     layout: Layout,
-    busy: Busy,
+    busy: Turns,
 }
 
 fn is_same(one: &Path, other: &Path) -> bool {
@@ -42,7 +42,7 @@ fn detach(path: &Path) -> Answer<()> {
 impl Node {
     #[must_use]
     pub fn new(id: String, layout: Layout) -> Self {
-        let busy = Busy::default();
+        let busy = Turns::default();
         Self { id, layout, busy }
     }
 
@@ -60,7 +60,9 @@ impl Node {
             flags |= MountFlags::RDONLY;
         }
         let _turn = self.busy.take(target.display())?;
-        let source = self.layout.data(&self.layout.existing(id)?);
+        let source = self
+            .layout
+            .data(&self.layout.existing(id, |path| self.layout.exists(path))?);
         if is_same(&source, target) {
             let present = rustix::fs::statvfs(target).map_err(failed("read", target))?.f_flag;
             if present.contains(StatVfsMountFlags::RDONLY) && !flags.contains(MountFlags::RDONLY) {

@@ -58,19 +58,21 @@ impl Service {
             }
             // A restart of the driver cures nothing that is wrong with the cluster.
             (_, "Identity/Probe") => Ok(Empty {}.encode_to_vec()),
-            (Self::Controller(it), _) if name.starts_with("Controller/") => match &name["Controller/".len()..] {
-                "ControllerGetCapabilities" => Ok(capabilities(&OF_CONTROLLER).encode_to_vec()),
-                "CreateVolume" => unary(bytes, |request| it.create(request)),
-                "DeleteVolume" => unary(bytes, |request| it.delete(request)),
-                "ValidateVolumeCapabilities" => unary(bytes, |request| it.validate(request)),
-                "ListVolumes" => unary(bytes, |request| it.list(request)),
-                "GetCapacity" => unary(bytes, |Empty {}| it.capacity()),
-                "ControllerExpandVolume" => unary(bytes, |request| it.expand(request)),
-                "CreateSnapshot" => unary(bytes, |request| it.create_snapshot(request)),
-                "DeleteSnapshot" => unary(bytes, |request| it.delete_snapshot(request)),
-                "ListSnapshots" => unary(bytes, |request| it.list_snapshots(request)),
-                _ => Err(Code::Unimplemented.because(method)),
-            },
+            (Self::Controller(it), _) if name.starts_with("Controller/") => {
+                it.call(|it| match &name["Controller/".len()..] {
+                    "ControllerGetCapabilities" => Ok(capabilities(&OF_CONTROLLER).encode_to_vec()),
+                    "CreateVolume" => unary(bytes, |request| it.create(request)),
+                    "DeleteVolume" => unary(bytes, |request| it.delete(request)),
+                    "ValidateVolumeCapabilities" => unary(bytes, |request| it.validate(request)),
+                    "ListVolumes" => unary(bytes, |request| it.list(request)),
+                    "GetCapacity" => unary(bytes, |Empty {}| it.capacity()),
+                    "ControllerExpandVolume" => unary(bytes, |request| it.expand(request)),
+                    "CreateSnapshot" => unary(bytes, |request| it.create_snapshot(request)),
+                    "DeleteSnapshot" => unary(bytes, |request| it.delete_snapshot(request)),
+                    "ListSnapshots" => unary(bytes, |request| it.list_snapshots(request)),
+                    _ => Err(Code::Unimplemented.because(method)),
+                })
+            }
             (Self::Node(_), "Node/NodeGetCapabilities") => Ok(capabilities(&OF_NODE).encode_to_vec()),
             (Self::Node(it), "Node/NodeGetInfo") => Ok(Id { id: it.id.clone() }.encode_to_vec()),
             (Self::Node(it), "Node/NodePublishVolume") => unary(bytes, |request| it.publish(request)),

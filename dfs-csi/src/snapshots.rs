@@ -1,13 +1,14 @@
 //! Snapshots of volumes, and new volumes that are copied from them. A snapshot's id is
 //! `VOLUME@NAME`, and dfs knows it as `csi-NAME`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use serde::Deserialize;
+use dfs_admin::snapshot::listing::{SnapshotFilter, SnapshotView};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::controller::Controller;
+use crate::cluster::wait;
+use crate::controller::Call;
 use crate::layout::{Name, page};
 use crate::messages::{CreateSnapshot, Empty, Id, List, OneSnapshot, Snapshot, Snapshots, Timestamp};
 use crate::status::{Answer, Code, required};
@@ -17,29 +18,19 @@ const OWN: &str = "csi-";
 /// A clone is copied from such a snapshot, which lasts only as long as that takes.
 const SCAFFOLDING: &str = "clone-";
 
-#[derive(Debug, Deserialize)]
-struct All {
-    snapshots: Vec<Listed>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Listed {
-    name: String,
-    volume_path: Option<PathBuf>,
-    created_at: String,
-}
-
 fn parse(id: &str) -> Option<(Name, Name)> {
     let (volume, name) = id.split_once('@')?;
     Name::parse(volume).zip(Name::parse(name))
 }
 
-impl Controller {
+impl Call<'_> {
     /// All snapshots of the driver's volumes, whoever has made them.
-    fn all_snapshots(&self) -> Answer<Vec<(Name, Listed)>> {
-        let all = self.commands.list::<All>("snapshot list")?.snapshots.into_iter();
+    fn all_snapshots(&self) -> Answer<Vec<(Name, SnapshotView)>> {
+        let all = wait(self.cluster.admin().snapshot_list(&SnapshotFilter { path: None }))?
+            .snapshots
+            .into_iter();
         Ok(all
-            .filter_map(|it| Some((self.layout.name_of(it.volume_path.as_ref()?)?, it)))
+            .filter_map(|it| Some((self.layout.name_of(it.volume_path.as_ref()?.as_ref())?, it)))
             .collect())
     }
 
@@ -57,7 +48,7 @@ impl Controller {
     }
 
     fn on_snapshot(&self, verb: &str, volume: &Name, name: &str) -> Answer<()> {
-        self.commands
+        self.cluster
             .run(verb, &self.layout.volume(volume), &[format!("--name={name}")])
     }
 
@@ -65,17 +56,13 @@ impl Controller {
         let name = Name::of(required("the name", &request.name)?);
         let source = required("the volume's id", &request.source_volume_id)?;
         let (_turn, end) = (self.busy.take(format_args!("snapshot {name}"))?, format!("@{name}"));
-        let find = || Ok(self.own_snapshots()?.into_iter().find(|it| it.id.ends_with(&end)));
+        let find = || Answer::Ok(self.own_snapshots()?.into_iter().find(|it| it.id.ends_with(&end)));
         let snapshot = match find()? {
             Some(found) if found.source_volume_id == source => Some(found),
             Some(_) => return Err(Code::AlreadyExists.because(format!("{name} is a snapshot of another volume"))),
             None => {
                 let _turn = self.busy.take(source)?;
-                self.on_snapshot(
-                    "snapshot create",
-                    &self.layout.existing(source)?,
-                    &format!("{OWN}{name}"),
-                )?;
+                self.on_snapshot("snapshot create", &self.existing(source)?, &format!("{OWN}{name}"))?;
                 find()?
             }
         };
@@ -113,7 +100,7 @@ impl Controller {
             .join(".snapshots")
             .join(snapshot)
             .join("data");
-        self.commands
+        self.cluster
             .run("snapshot restore", &from, &[format!("--to={}", to.display())])
     }
 
@@ -125,7 +112,7 @@ impl Controller {
     }
 
     pub(crate) fn copy_volume(&self, id: &str, clone: &Name) -> Answer<()> {
-        let (source, snapshot) = (self.layout.existing(id)?, format!("{SCAFFOLDING}{clone}"));
+        let (source, snapshot) = (self.existing(id)?, format!("{SCAFFOLDING}{clone}"));
         let _turn = self.busy.take(&source)?;
         self.remove_scaffolding(&source)?;
         self.on_snapshot("snapshot create", &source, &snapshot)?;

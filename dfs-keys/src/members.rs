@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use dfs_common::access::FIRST_USER;
 use dfs_common::wire::keys::{KeyEvent, KeyResponse};
-use dfs_common::wire::members::{Invitation, LoginChange, MemberEvent, MemberKey, Provider, ProviderOptions};
+use dfs_common::wire::members::{
+    Delegation, Invitation, LoginChange, MemberEvent, MemberKey, Provider, ProviderOptions,
+};
 use dfs_common::wire::meta::UpdateId;
 use dfs_common::{CertificateIssue, ErrorCode, NodeName, PrincipalName, Result, Role, Timestamp, UserId, codec};
 use dfs_crypto::PeerIdentity;
@@ -52,6 +54,32 @@ impl KeyService {
         )
         .await;
         Ok(certificate)
+    }
+
+    /// The certificate outlives a revocation of the asker, so it cannot ask for a successor.
+    pub(crate) async fn delegate(
+        &self,
+        peer: PeerIdentity,
+        Delegation { name, issue, key }: Delegation,
+    ) -> Result<KeyResponse> {
+        let by = peer.name;
+        if peer.term.renewal == Renewal::ByLogin {
+            return Err(KeyError::Forbidden(by, "act for others with a borrowed certificate").into());
+        }
+        if !matches!(name.role, Role::Client | Role::Admin) || self.metadata.issue(name).await? != issue {
+            return Err(KeyError::Forbidden(by, "act for a server, or for a revoked certificate").into());
+        }
+        self.record(
+            (by, UpdateId::fresh()),
+            MemberEvent::LogIn(format!("to act for {name}")),
+        )
+        .await?;
+        let term = Term::new(self.now(), Term::OF_LOGIN, Renewal::ByLogin);
+        Ok(KeyResponse::Certificate(self.authority.certify(
+            (name, issue),
+            key,
+            term,
+        )?))
     }
 
     /// Replaces an earlier invitation for the same name.

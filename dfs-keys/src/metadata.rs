@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dfs_common::wire::keys::{Announcement, KekRange, KeyEvent, KeyOfFile, KeyServerAnswer, KeyServerRequest};
 use dfs_common::wire::meta::{MetaRequest, MetaResponse, Once, Update, UpdateId};
-use dfs_common::{CertificateIssue, InodeId, NodeName, Result, VolumeId};
+use dfs_common::{CertificateIssue, InodeId, NodeName, Result, Role, VolumeId};
 use dfs_net::GroupLeader;
 use tokio::time::Instant;
 
@@ -68,7 +68,16 @@ impl Metadata {
         }
     }
 
+    /// That of an operator, an administrator with a user's number, also ends with the user's.
     pub(crate) async fn issue(&self, name: NodeName) -> Result<CertificateIssue> {
+        let (own, user) = (self.own_issue(name).await?, NodeName::new(Role::Client, name.number));
+        if name.role != Role::Admin || dfs_common::UserId::of(user).is_none() {
+            return Ok(own);
+        }
+        Ok(CertificateIssue(own.0.saturating_add(self.own_issue(user).await?.0)))
+    }
+
+    async fn own_issue(&self, name: NodeName) -> Result<CertificateIssue> {
         match self.ask(KeyServerRequest::Issue(name)).await? {
             KeyServerAnswer::Issue(issue) => Ok(issue),
             _ => Err(KeyError::Unexpected.into()),

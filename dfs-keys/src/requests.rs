@@ -78,6 +78,7 @@ fn authorize(peer: NodeName, request: &KeyRequest) -> Result<(), KeyError> {
         KeyRequest::Store { .. } => (&[Role::Admin, Role::Keys], "provide a master key"),
         KeyRequest::Update(_) | KeyRequest::JoinTokens => (&[Role::Admin], "admit members or change keys"),
         KeyRequest::Backup { .. } | KeyRequest::Backups(_) => (&[Role::Admin], "back up the keys"),
+        KeyRequest::Delegate(_) => (&[Role::Admin], "act for others"),
         KeyRequest::Renew(_) => return Ok(()),
         KeyRequest::S3Secret(_) if UserId::of(peer).is_some() => (&[], "have the secret of an S3 key"),
         KeyRequest::S3Secret(_) => (&[Role::Client, Role::Admin], "have the secret of an S3 key"),
@@ -133,6 +134,7 @@ impl KeyService {
         match request {
             KeyRequest::Update(update) => Box::pin(self.update(identity, update)).await,
             KeyRequest::Backup { id, lock, offset } => self.backup_piece((identity.name, id), lock, offset).await,
+            KeyRequest::Delegate(wanted) => self.delegate(identity, wanted).await,
             KeyRequest::JoinTokens => self.join_tokens().await,
             KeyRequest::Backups(volume) => self.known_backups(volume).await,
             _ => Err(KeyError::Unexpected.into()),

@@ -112,6 +112,7 @@ const ALL: &[Long] = &[
                 "machines::",
                 "upgrades::",
                 "exports::",
+                "api::",
             ];
             ignored_tests(&with(others.map(|module| ["--skip", module]).as_flattened(), more))
         },
@@ -220,6 +221,12 @@ const ALL: &[Long] = &[
         takes: "50 min",
         what: "Prometheus, an OTLP collector, rsyslog, tmux, Chromium with axe-core; an SLA of 30 min with 10 faults",
         run: |more| ignored_tests(&with(&["observe::"], more)),
+    },
+    Long {
+        name: "api",
+        takes: "10 min",
+        what: "a client that openapi-python-client generates, and schemathesis; both from PyPI",
+        run: |more| ignored_tests(&with(&["api::"], more)),
     },
     Long {
         name: "import",

@@ -9,8 +9,9 @@ use super::explain::explain;
 use super::severity::Health;
 
 /// Something that is wrong, or that needs attention in time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Finding {
+    #[schemars(with = "String")]
     pub code: HealthCode,
     pub severity: Health,
     /// The server, mount or chain that has it. Empty: the cluster.
@@ -28,8 +29,9 @@ pub struct Finding {
 }
 
 /// Names a finding.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
 pub struct Cause {
+    #[schemars(with = "String")]
     pub code: HealthCode,
     pub subject: String,
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 /// Health of the cluster, or the severity of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Health {
     /// Every node is up and every replica in sync. As a severity: it does no harm now but needs

@@ -46,7 +46,7 @@ pub struct Forecast {
 }
 
 /// One way in which the cluster falls short of the goal.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Change {
     pub why: String,
     /// What to do, with the command if there is one.

@@ -17,7 +17,7 @@ pub enum WrongFigure {
 }
 
 /// A part of a whole, from 0 to 1: a load, or a probability.
-#[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "f64")]
 pub struct Share(f64);
 

@@ -8,7 +8,7 @@ use dfs_common::{ChainId, ChainInfo, Level, Rest, StorageId};
 use serde::Serialize;
 
 /// What a failure does, the mildest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Impact {
     /// Data can be read. Writes wait until another replica is in sync.
@@ -44,7 +44,7 @@ impl fmt::Display for Impact {
 }
 
 /// Something that can stop.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Part {
     Metadata,

@@ -17,7 +17,7 @@ use crate::risk::Subject;
 use crate::system::System;
 
 /// Where the load of a node comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LoadSource {
     /// The caller has measured it.

@@ -24,7 +24,7 @@ impl Part {
 }
 
 /// Something that a failure stops.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
 pub struct Stop {
     pub part: Part,
     pub effect: Impact,
@@ -34,7 +34,7 @@ pub struct Stop {
 }
 
 /// Nodes that fail together, and what stops then and not before.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Loss {
     /// The rack in which all these nodes are, if it is the rack that fails.
     pub rack: Option<String>,

@@ -3,12 +3,13 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use clap::{ArgAction, Subcommand};
+use clap::Subcommand;
+use dfs_admin::audit::settings::AuditSettingsRequest;
+use dfs_admin::audit::show::AuditSearch;
+use dfs_command::args::{seconds, seconds_in};
+use dfs_command::{ClusterArgs, ShowArgs};
 
-use super::show::{ClusterArgs, ShowArgs};
-use super::show::{seconds, seconds_in};
-use crate::moment::Moment;
-use dfs_common::quantity::{read_duration, read_size};
+use crate::calling::Query;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditVerb {
@@ -24,27 +25,7 @@ pub(crate) enum AuditVerb {
         show: ShowArgs,
     },
     /// Print the records that match all conditions
-    Search {
-        /// A user of the cluster, a certificate such as client-3 or admin-1, or a local user of a
-        /// host such as client-3/1000
-        #[arg(long, value_name = "WHO")]
-        user: Option<String>,
-        /// A file or directory on a mount, or a path where one was; with everything below it
-        #[arg(long)]
-        path: Option<PathBuf>,
-        /// From when on: how long ago, such as 12h, or a date such as 2026-10-01 or
-        /// "2026-10-01 18:00", in UTC unless it ends like +02:00 [default: from the oldest record]
-        #[arg(long, value_name = "TIME")]
-        since: Option<Moment>,
-        /// Only what happened before this; written like --since [default: now]
-        #[arg(long, value_name = "TIME")]
-        until: Option<Moment>,
-        /// Only what was refused
-        #[arg(long)]
-        denied: bool,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    Search(Query<AuditSearch>),
     /// Write all records to a file that can be checked on any machine
     Export {
         /// The file to write
@@ -94,22 +75,7 @@ pub(crate) enum AuditVerb {
         cluster: ClusterArgs,
     },
     /// Print or change what is recorded, and how much is kept
-    Settings {
-        /// Size of the records that are kept, from 1M to 1G; a bare number counts MiB
-        #[arg(long, value_name = "SIZE", value_parser = kept_bytes)]
-        keep: Option<u64>,
-        /// Health warns when the trail is full and holds fewer days than this; 0: never
-        #[arg(long, value_name = "DAYS", value_parser = days)]
-        days: Option<u32>,
-        /// Whether changes of names and attributes by hosts are recorded; those by users always are
-        #[arg(long, value_name = "BOOL", action = ArgAction::Set)]
-        hosts: Option<bool>,
-        /// Whether finished writes are recorded, which `dfs watch` and `dfs feed` then show
-        #[arg(long, value_name = "BOOL", action = ArgAction::Set)]
-        writes: Option<bool>,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
+    Settings(Query<AuditSettingsRequest>),
 }
 
 /// Where a witness keeps checkpoints.
@@ -121,31 +87,12 @@ pub(crate) enum WitnessTo {
     LogServer(SocketAddr),
 }
 
-fn kept_bytes(text: &str) -> Result<u64, String> {
-    let bytes = text
-        .trim()
-        .parse::<u64>()
-        .map_or_else(|_| read_size(text), |mib| mib.checked_mul(1 << 20));
-    bytes
-        .filter(|bytes| (1 << 20..=1 << 30).contains(bytes))
-        .ok_or_else(|| "not a size from 1M to 1G".to_owned())
-}
-
-fn days(text: &str) -> Result<u32, String> {
-    let of_duration = || read_duration(text)?.as_secs().div_ceil(24 * 60 * 60).try_into().ok();
-    text.trim()
-        .parse()
-        .ok()
-        .or_else(of_duration)
-        .ok_or_else(|| "not a number of days such as 30, 90d or 1y".to_owned())
-}
-
 fn witness_to(text: &str) -> Result<WitnessTo, String> {
     if text == "syslog" {
         return Ok(WitnessTo::SystemLog);
     }
     let Some(address) = text.strip_prefix("syslog:") else {
-        return Ok(WitnessTo::File(crate::files::expand(text.into())));
+        return Ok(WitnessTo::File(dfs_command::files::expand(text.into())));
     };
     let address = address.parse().map(WitnessTo::LogServer);
     address.map_err(|_| "not syslog:ADDRESS:PORT, such as syslog:10.0.0.5:514".to_owned())

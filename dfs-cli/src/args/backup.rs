@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use dfs_admin::backup::create::{BackupSettings, BackupStop, YEAR};
 use dfs_backup::Location;
+use dfs_command::args::{plain, seconds_in};
+use dfs_command::{ClusterArgs, Format, ShowArgs};
 use dfs_common::Retention;
 
-use super::show::{ClusterArgs, Format, ShowArgs, seconds_in};
-use super::snapshot::{PatienceArgs, plain};
-
-const YEAR: u32 = 366 * 86_400;
+use crate::calling::Action;
 
 #[derive(Debug, Args)]
 pub(crate) struct RepositoryArgs {
@@ -28,34 +28,6 @@ pub(crate) struct ChoiceArgs {
     /// The path in the cluster that was backed up, if the repository has several
     #[arg(long, value_name = "PATH")]
     pub(crate) of: Option<String>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct BackupCreateArgs {
-    /// A directory on a mount, with all volumes below it
-    pub(crate) path: PathBuf,
-    /// The repository
-    #[arg(long, value_name = "URL")]
-    pub(crate) to: Location,
-    /// The first line of this file is the passphrase [default: ask for it]
-    #[arg(long, value_name = "FILE", env = "DFS_PASSPHRASE_FILE")]
-    pub(crate) passphrase_file: Option<PathBuf>,
-    /// Read and store everything again, as after damage to the repository
-    #[arg(long, conflicts_with = "every")]
-    pub(crate) full: bool,
-    /// Keep running, and begin a backup this often
-    #[arg(long, value_name = "TIME", value_parser = seconds_in(1..=YEAR))]
-    pub(crate) every: Option<u32>,
-    /// Health warns about an older backup [default: twice --every and 10m, or as before]
-    #[arg(long, value_name = "TIME", value_parser = seconds_in(1..=YEAR))]
-    pub(crate) max_age: Option<u32>,
-    /// Prune the repository afterwards, at most once an hour; such as hourly=24,daily=30
-    #[arg(long, value_name = "RULES", value_parser = plain::<Retention>)]
-    pub(crate) keep: Option<Retention>,
-    #[command(flatten)]
-    pub(crate) patience: PatienceArgs,
-    #[command(flatten)]
-    pub(crate) show: ShowArgs,
 }
 
 #[derive(Debug, Args)]
@@ -160,13 +132,20 @@ pub(crate) enum BackupVerb {
     /// Restore into a scratch cluster, compare, and print the recovery point and time
     Drill(DrillArgs),
     /// Expect no more backups of a path, and remove the snapshots that were kept for the next
-    Stop {
-        /// The directory on a mount, or its path in the cluster as health shows it
-        path: PathBuf,
-        /// The repository
-        #[arg(long, value_name = "URL")]
-        to: Location,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Stop(Action<BackupStop>),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupCreateArgs {
+    #[command(flatten)]
+    pub(crate) settings: BackupSettings,
+    /// The first line of this file is the passphrase [default: ask for it]
+    #[arg(long, value_name = "FILE", env = "DFS_PASSPHRASE_FILE")]
+    pub(crate) passphrase_file: Option<PathBuf>,
+
+    /// Keep running, and begin a backup this often
+    #[arg(long, value_name = "TIME", conflicts_with = "full", value_parser = seconds_in(1..=YEAR))]
+    pub(crate) every: Option<u32>,
+    #[command(flatten)]
+    pub(crate) show: ShowArgs,
 }

@@ -1,9 +1,8 @@
 //! Arguments of `dfs compliance`.
 
-use clap::{Args, Subcommand, ValueEnum};
-
-use super::show::ShowArgs;
-use crate::moment::Moment;
+use clap::{Args, Subcommand};
+use dfs_admin::compliance::controls::Framework;
+use dfs_command::{Moment, ShowArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ComplianceVerb {
@@ -26,12 +25,4 @@ pub(crate) struct ReportArgs {
     pub(crate) framework: Option<Framework>,
     #[command(flatten)]
     pub(crate) show: ShowArgs,
-}
-
-/// What an auditor checks a cluster against.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub(crate) enum Framework {
-    Gdpr,
-    Soc2,
-    Iso27001,
 }

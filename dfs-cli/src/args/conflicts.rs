@@ -1,8 +1,7 @@
 //! Arguments of `dfs conflicts`.
 
 use clap::{Args, Subcommand};
-
-use super::show::{ClusterArgs, ShowArgs};
+use dfs_command::{ClusterArgs, ShowArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConflictsVerb {

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-
-use super::show::ClusterArgs;
+use dfs_command::ClusterArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CsiVerb {

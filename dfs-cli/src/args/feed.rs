@@ -4,9 +4,12 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
+use dfs_admin::feeds::{FeedLag, FeedRemoval, FeedRequest};
+use dfs_command::args::seconds_in;
+use dfs_command::{ClusterArgs, ShowArgs};
 use dfs_common::wire::feed::FeedName;
 
-use super::show::{ClusterArgs, ShowArgs, seconds, seconds_in};
+use crate::calling::Action;
 
 #[derive(Debug, Args)]
 pub(crate) struct WatchArgs {
@@ -34,41 +37,15 @@ pub(crate) struct DuArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum FeedVerb {
     /// Add a feed; it begins with the next event
-    Add {
-        /// Letters, digits, - and _
-        name: FeedName,
-        /// A directory on a mount [default: the whole cluster]
-        path: Option<PathBuf>,
-        /// Begin with the oldest event that the audit trail has
-        #[arg(long)]
-        from_oldest: bool,
-        /// Health warns when the feed is further behind
-        #[arg(long, value_name = "TIME", default_value = "5m", value_parser = seconds)]
-        max_lag: u32,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Add(Action<FeedRequest>),
     /// Deliver a feed's events to NATS JetStream, hourly files or a command, until interrupted
     Run(FeedRunArgs),
     /// List the feeds, and how far each is behind
     List(ShowArgs),
     /// Change how far a feed may be behind
-    Set {
-        /// From `dfs feed list`
-        name: FeedName,
-        /// Health warns when the feed is further behind
-        #[arg(long, value_name = "TIME", value_parser = seconds)]
-        max_lag: u32,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Set(Action<FeedLag>),
     /// Remove a feed and its position
-    Remove {
-        /// From `dfs feed list`
-        name: FeedName,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Remove(Action<FeedRemoval>),
 }
 
 #[derive(Debug, Args)]

@@ -1,11 +1,11 @@
 //! Arguments of `dfs health` and `dfs events`.
 
 use clap::{Args, Subcommand};
+use dfs_admin::cluster::health::{MuteRequest, UnmuteRequest};
+use dfs_command::{Format, ShowArgs};
 use dfs_common::HealthCode;
 
-use super::show::seconds;
-use super::show::{ClusterArgs, Format, ShowArgs};
-use crate::moment::Moment;
+use crate::calling::Action;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -37,29 +37,7 @@ pub(crate) enum HealthVerb {
     },
     /// Do not count findings with a code for some time: they are shown, but change neither the
     /// exit code nor the health of the cluster
-    Mute {
-        /// Such as NODE_DOWN
-        code: HealthCode,
-        /// For how long, such as 30m, 12h or 7d
-        #[arg(long = "for", value_name = "TIME", value_parser = seconds)]
-        seconds: u32,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Mute(Action<MuteRequest>),
     /// Count findings with a code again
-    Unmute {
-        /// Such as NODE_DOWN
-        code: HealthCode,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct EventsArgs {
-    /// How far to go back, such as 12h, 7d or 2026-10-01
-    #[arg(long, value_name = "TIME", default_value = "1d")]
-    pub(crate) since: Moment,
-    #[command(flatten)]
-    pub(crate) show: ShowArgs,
+    Unmute(Action<UnmuteRequest>),
 }

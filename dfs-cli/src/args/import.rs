@@ -4,8 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-
-use super::show::Format;
+use dfs_command::Format;
 
 const DETAILS: &str = "Keeps owners, modes, times, hard and symbolic links, holes, special files, extended attributes \
     and ACLs, and compares everything at the end. To continue an import, or to add what has changed in SOURCE, run \

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-
-use super::show::{ClusterArgs, Format, seconds_in};
+use dfs_command::args::seconds_in;
+use dfs_command::{ClusterArgs, Format};
 
 const PROFILE_NOTES: &str = "The kernel answers many calls of programs from its own memory, and those do not reach the \
     mount. P50 and P99 are estimates, because a mount counts its operations in ranges of duration; 5 s also stands for \

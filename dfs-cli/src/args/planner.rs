@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use dfs_planner::{Availability, Crews, Hours, Repair, Share};
+use dfs_admin::planner::check::{GoalArgs, PlanRequest};
+use dfs_command::{Format, ShowArgs};
 
-use super::show::{Format, ShowArgs};
+use crate::calling::Query;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("which").args(["topology", "live", "example"]).required(true))]
@@ -46,50 +47,11 @@ pub(crate) enum PlanVerb {
     /// Let servers of a development cluster fail under load, and print what was measured
     Demo {
         #[command(flatten)]
-        data: super::dev::DataArgs,
+        data: dfs_setup::args::dev::DataArgs,
         /// Output format
         #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
         output: Format,
     },
     /// Compare the running cluster with the plan, and list what to change (exit code 3 if anything)
-    Check {
-        #[command(flatten)]
-        goal: GoalArgs,
-        /// Mean time until a disk is lost
-        #[arg(long, value_name = "TIME", default_value = "50y")]
-        disk_mttf: Hours,
-        /// Time to copy the data of one storage node to another [default: as fast as the cluster
-        /// copies now; 1h if it copies nothing]
-        #[arg(long, value_name = "TIME")]
-        refill: Option<Hours>,
-        #[command(flatten)]
-        show: ShowArgs,
-    },
-}
-
-#[derive(Clone, Debug, Args)]
-pub(crate) struct GoalArgs {
-    /// Availability to reach
-    #[arg(long, value_name = "PERCENT", default_value = "99.999")]
-    pub(crate) target: Availability,
-    /// Mean time between two failures of one node
-    #[arg(long, value_name = "TIME", default_value = "990h")]
-    pub(crate) mttf: Hours,
-    /// Mean time until a failed node is back
-    #[arg(long, value_name = "TIME", default_value = "10h")]
-    pub(crate) mttr: Hours,
-    /// Share of a node's failures that also hit its neighbours in the same rack or machine
-    #[arg(long, value_name = "PERCENT", default_value = "10")]
-    pub(crate) beta: Share,
-}
-
-impl GoalArgs {
-    /// What is assumed about each node.
-    pub(crate) const fn node(&self) -> Repair {
-        Repair {
-            mttf: self.mttf,
-            mttr: self.mttr,
-            crews: Crews::ForEach,
-        }
-    }
+    Check(Query<PlanRequest>),
 }

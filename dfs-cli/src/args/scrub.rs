@@ -1,36 +1,16 @@
 //! Arguments of `dfs scrub`.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
+use dfs_admin::cluster::scrub::{ScrubRequest, ScrubStart};
 
-use super::show::ShowArgs;
+use crate::calling::Query;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScrubVerb {
     /// Start a round now, faster than the one that always runs
-    Start {
-        /// Return when the round is finished (exit code 1 if any damage is not mended)
-        #[arg(long)]
-        wait: bool,
-        #[command(flatten)]
-        of: ScrubArgs,
-    },
+    Start(Query<ScrubStart>),
     /// Show the progress, and how much damage was found and mended
-    Status {
-        #[command(flatten)]
-        of: ScrubArgs,
-    },
+    Status(Query<ScrubRequest>),
     /// List the damage: when and where it was found, and the outcome; also on metadata servers
-    Errors {
-        #[command(flatten)]
-        of: ScrubArgs,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ScrubArgs {
-    /// Only this storage node [default: all]
-    #[arg(long, value_name = "N")]
-    pub(crate) node: Option<u32>,
-    #[command(flatten)]
-    pub(crate) show: ShowArgs,
+    Errors(Query<ScrubRequest>),
 }

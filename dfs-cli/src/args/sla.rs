@@ -3,10 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use dfs_command::{ClusterArgs, Moment, ShowArgs};
 use dfs_planner::Hours;
-
-use super::show::{ClusterArgs, ShowArgs};
-use crate::moment::Moment;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SlaVerb {

@@ -4,8 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-
-use super::show::{ClusterArgs, ShowArgs};
+use dfs_command::{ClusterArgs, ShowArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TxnVerb {

@@ -3,8 +3,11 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use dfs_admin::cluster::upgrade::FinalizeRequest;
+use dfs_command::ShowArgs;
+use dfs_command::args::seconds;
 
-use super::show::{ClusterArgs, ShowArgs, seconds};
+use crate::calling::Action;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeVerb {
@@ -28,11 +31,5 @@ pub(crate) enum UpgradeVerb {
         program: Option<PathBuf>,
     },
     /// Switch on the commands and formats of the new release; there is no way back after that
-    Finalize {
-        /// Do not wait for servers and mounts that are silent; they need the new release to return
-        #[arg(long)]
-        force: bool,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
+    Finalize(Action<FinalizeRequest>),
 }

@@ -1,145 +1,31 @@
 //! Arguments about volumes and quotas.
 
-use std::path::PathBuf;
+use clap::Subcommand;
+use dfs_admin::PathRequest;
+use dfs_admin::namespace::quota::QuotaRequest;
+use dfs_admin::namespace::volume::{VolumeRemoval, VolumeRequest};
+use dfs_command::ShowArgs;
 
-use clap::{ArgAction, Args, Subcommand};
-use dfs_common::VolumeLimits;
-use dfs_common::quantity::{read_count, read_size};
-
-use super::principals::Named;
-use super::show::{ClusterArgs, ShowArgs, WhereArgs};
+use crate::calling::{Action, Query};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VolumeVerb {
     /// Make a directory with limits and a key of its own
-    Create(VolumeArgs),
+    Create(Action<VolumeRequest>),
     /// List the volumes with what they contain
     List(ShowArgs),
     /// Show the volume that a path is in
-    Show(WhereArgs),
+    Show(Query<PathRequest>),
     /// Change the limits, the owner or the auditing of a volume
-    Set(VolumeArgs),
+    Set(Action<VolumeRequest>),
     /// Remove a volume
-    Remove {
-        /// The volume's directory on a mount
-        path: PathBuf,
-        /// Also remove everything in it
-        #[arg(long)]
-        with_files: bool,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct VolumeArgs {
-    /// The volume's directory on a mount; to create one, a new or empty directory
-    pub(crate) path: PathBuf,
-    #[command(flatten)]
-    pub(crate) limits: LimitArgs,
-    /// Give its directory to this user, by name or uid
-    #[arg(long, value_name = "USER")]
-    pub(crate) owner: Option<Named>,
-    /// Whether the audit trail records who opens its files for reading [default: false]
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set)]
-    pub(crate) record_opens: Option<bool>,
-    #[command(flatten)]
-    pub(crate) cluster: ClusterArgs,
+    Remove(Action<VolumeRemoval>),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaVerb {
     /// List what each user and group has in a volume, and may have
-    List(WhereArgs),
+    List(Query<PathRequest>),
     /// Limit what a user or a group may have in a volume
-    Set {
-        /// Any path in the volume, on a mount
-        path: PathBuf,
-        /// Name or uid
-        #[arg(
-            long,
-            value_name = "USER",
-            required_unless_present = "group",
-            conflicts_with = "group"
-        )]
-        user: Option<Named>,
-        /// Name or gid
-        #[arg(long, value_name = "GROUP")]
-        group: Option<Named>,
-        #[command(flatten)]
-        limits: LimitArgs,
-        #[command(flatten)]
-        cluster: ClusterArgs,
-    },
-}
-
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct LimitArgs {
-    /// The length that all files may have together, such as 500M, 10 GiB or 1.5T (all units
-    /// are powers of 1024), or none
-    #[arg(long, value_name = "SIZE", value_parser = size)]
-    pub(crate) bytes: Option<Limit>,
-    /// How many files and directories there may be, or none
-    #[arg(long, value_name = "COUNT", value_parser = count)]
-    pub(crate) inodes: Option<Limit>,
-}
-
-impl LimitArgs {
-    pub(crate) const fn is_empty(self) -> bool {
-        self.bytes.is_none() && self.inodes.is_none()
-    }
-
-    /// The limits that the arguments do not name stay as they are.
-    pub(crate) fn applied_to(self, before: VolumeLimits) -> VolumeLimits {
-        VolumeLimits {
-            bytes: self.bytes.map_or(before.bytes, |limit| limit.0),
-            inodes: self.inodes.map_or(before.inodes, |limit| limit.0),
-        }
-    }
-}
-
-/// `None`: no limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Limit(pub(crate) Option<u64>);
-
-fn limit(text: &str, read: fn(&str) -> Option<u64>) -> Option<Limit> {
-    let is_none = ["none", "unlimited"]
-        .iter()
-        .any(|word| text.trim().eq_ignore_ascii_case(word));
-    if is_none {
-        Some(Limit(None))
-    } else {
-        read(text).map(|number| Limit(Some(number)))
-    }
-}
-
-fn size(text: &str) -> Result<Limit, String> {
-    limit(text, read_size).ok_or_else(|| "neither a size such as 500M, 10 GiB or 1.5T, nor none".to_owned())
-}
-
-fn count(text: &str) -> Result<Limit, String> {
-    limit(text, read_count).ok_or_else(|| "neither a number such as 5000 or 10k, nor none".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sizes_read_as_people_write_them() {
-        for (text, bytes) in [
-            ("1", 1),
-            ("500M", 500 << 20),
-            ("20G", 20 << 30),
-            ("4TiB", 4 << 40),
-            ("3KB", 3 << 10),
-            ("1.5G", 3 << 29),
-        ] {
-            assert_eq!(size(text), Ok(Limit(Some(bytes))), "{text}");
-        }
-        assert_eq!(size("none"), Ok(Limit(None)));
-        for bad in ["", "G", "-1G", "1.5.0G", "20X", "5GG", "99999999999T"] {
-            assert!(size(bad).is_err(), "{bad}");
-        }
-    }
+    Set(Action<QuotaRequest>),
 }

@@ -7,14 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
+use dfs_admin::audit::signed::signers;
 use dfs_audit::export::{Header, Reader};
 use dfs_audit::{Checkpoint, Segment};
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, files, output};
 
 use super::export::{fetch, write};
-use super::signed::signers;
-use crate::args::ClusterArgs;
-use crate::failure::{Code, Failure, Outcome};
-use crate::{files, output};
 
 const EXTENSION: &str = "trail";
 
@@ -22,7 +20,8 @@ pub(super) async fn run(directory: &Path, keep_s: Option<u32>, cluster: &Cluster
     let named = || directory.display().to_string();
     files::make_directory(directory)?;
     let lock = File::open(directory).with_context(named)?;
-    crate::system::lock::take(&lock).with_context(|| format!("{} is being written to by another run", named()))?;
+    dfs_command::system::lock::take(&lock)
+        .with_context(|| format!("{} is being written to by another run", named()))?;
     let earlier = archived(directory).with_context(named)?;
     let (mut header, segments) = fetch(cluster).await?;
     let signers = signers(&header)?;

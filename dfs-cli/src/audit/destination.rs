@@ -9,12 +9,11 @@ use std::path::Path;
 use anyhow::Context;
 use dfs_audit::export::{Header, TITLE};
 use dfs_audit::{Checkpoint, witness};
+use dfs_command::{Failure, Outcome, output};
 use dfs_common::Timestamp;
+use dfs_net::machine::host_name;
 
-use crate::args::WitnessTo;
-use crate::failure::{Failure, Outcome};
-use crate::mounting::host_name;
-use crate::output;
+use crate::args::audit::WitnessTo;
 
 /// The socket of this machine's system log.
 const SYSTEM_LOG: &str = "/dev/log";

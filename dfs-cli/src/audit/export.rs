@@ -5,17 +5,12 @@ use std::io::{BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use dfs_admin::audit::show::segments;
+use dfs_admin::audit::signed::{checkpoint, signers};
 use dfs_audit::export::{Header, Reader, line};
 use dfs_audit::{Checkpoint, Segment, witness};
-use dfs_client::AdminClient;
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, config, output};
 use dfs_crypto::certificate::read_certificate;
-
-use super::show::segments;
-use super::signed::{checkpoint, signers};
-use crate::args::ClusterArgs;
-use crate::config;
-use crate::failure::{Code, Failure, Outcome};
-use crate::output;
 
 /// The whole trail, and a signed checkpoint of it.
 pub(super) async fn fetch(cluster: &ClusterArgs) -> Outcome<(Header, Vec<Vec<u8>>)> {
@@ -140,11 +135,6 @@ pub(super) fn verify(path: &Path, ca: Option<&Path>, witnesses: &[PathBuf], end:
         output::line("the certificates are from the file itself; compare them with your cluster's: --ca ca.pem");
     }
     Ok(Code::Ok)
-}
-
-/// The head of an exported file, for a backup.
-pub(crate) async fn signed_header(loaded: &config::Loaded, client: &AdminClient) -> Outcome<String> {
-    Ok(checkpoint(loaded, client).await?.to_string())
 }
 
 /// Writes an exported file from what a backup has.

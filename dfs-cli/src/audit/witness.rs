@@ -3,19 +3,16 @@
 
 use std::time::Duration;
 
+use dfs_admin::audit::signed::{TooFew, checkpoint, signers};
 use dfs_audit::{Break, Checkpoint, Continuity, Reached, Segment};
 use dfs_client::AdminClient;
+use dfs_command::{ClusterArgs, ClusterFile, Code, Failure, Outcome, config, now, output};
 
 use super::destination::{keep, resume};
-use super::signed::{TooFew, checkpoint, signers};
-use crate::args::{ClusterArgs, WitnessTo};
-use crate::config::{self, Loaded};
-use crate::failure::{Code, Failure, Outcome};
-use crate::moment::now;
-use crate::output;
+use crate::args::audit::WitnessTo;
 
 struct Witness<'a> {
-    loaded: Loaded,
+    loaded: ClusterFile,
     client: AdminClient,
     to: &'a WitnessTo,
     seen: Option<Checkpoint>,
@@ -24,7 +21,7 @@ struct Witness<'a> {
 }
 
 /// What a look at the trail has shown.
-enum Shown {
+enum Sighting {
     Continues,
     /// The trail was changed. There is no use in further looks.
     Broken(Failure),
@@ -49,8 +46,8 @@ pub(super) async fn run(to: &WitnessTo, every: Duration, cluster: &ClusterArgs) 
     let mut looks = 0_u64;
     loop {
         match witness.look().await {
-            Ok(Shown::Continues) => {}
-            Ok(Shown::Broken(failure)) => return Err(failure),
+            Ok(Sighting::Continues) => {}
+            Ok(Sighting::Broken(failure)) => return Err(failure),
             // So a wrong call ends at once.
             Err(failure) if looks == 0 => return Err(failure),
             Err(failure) => output::complain(&format!("{}; the witness tries again", failure.line())),
@@ -65,28 +62,28 @@ pub(super) async fn run(to: &WitnessTo, every: Duration, cluster: &ClusterArgs) 
 
 impl Witness<'_> {
     /// Compares the trail with the last checkpoint. If it has grown, keeps a new one.
-    async fn look(&mut self) -> Outcome<Shown> {
+    async fn look(&mut self) -> Outcome<Sighting> {
         if !self.has_grown().await? {
-            return Ok(Shown::Continues);
+            return Ok(Sighting::Continues);
         }
         let signed = match checkpoint(&self.loaded, &self.client).await {
             Ok(signed) => signed,
             Err(failure) if failure.error.downcast_ref().is_some_and(TooFew::is_broken) => {
-                return Ok(Shown::Broken(failure));
+                return Ok(Sighting::Broken(failure));
             }
             Err(failure) => return Err(failure),
         };
         let signers = match signers(&signed) {
             Ok(signers) => signers,
-            Err(failure) => return Ok(Shown::Broken(failure)),
+            Err(failure) => return Ok(Sighting::Broken(failure)),
         };
         let next = &signed.checkpoint;
         if let Err(broken) = self.compare(next).await? {
             let why = format!("the audit trail of the cluster was changed: {broken}");
-            return Ok(Shown::Broken(Failure::new(why)));
+            return Ok(Sighting::Broken(Failure::new(why)));
         }
         if self.seen.as_ref() == Some(next) {
-            return Ok(Shown::Continues);
+            return Ok(Sighting::Continues);
         }
         let now = now();
         keep(self.to, &signed, now)?;
@@ -96,7 +93,7 @@ impl Witness<'_> {
             next.records
         ));
         self.seen = Some(signed.checkpoint);
-        Ok(Shown::Continues)
+        Ok(Sighting::Continues)
     }
 
     /// Whether the trail differs in any way from the last checkpoint. This costs the cluster less

@@ -7,18 +7,16 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use dfs_admin::backup::problems::{Problems, with_progress};
 use dfs_backup::copy::Existing;
 use dfs_backup::format::{Manifest, Totals};
 use dfs_backup::{BackupRestore, Repository, Tally, Target};
+use dfs_command::{ClusterArgs, Failure, Outcome, files, moment, on_signal, output};
 use dfs_common::time::readable_seconds;
 use serde::Serialize;
 
-use super::report::{Problems, with_progress};
 use super::restore::{add_principals, choose, connect, copy_files};
-use crate::args::{ClusterArgs, DrillArgs};
-use crate::failure::{Failure, Outcome};
-use crate::server::serve::on_signal;
-use crate::{files, moment, output};
+use crate::args::backup::DrillArgs;
 
 #[derive(Debug, Serialize)]
 struct Report {

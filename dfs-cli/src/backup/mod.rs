@@ -3,8 +3,7 @@
 mod create;
 mod drill;
 mod opening;
-pub(crate) mod report;
-mod restore;
+pub(crate) mod restore;
 mod rivals;
 mod standby;
 mod upkeep;
@@ -12,18 +11,25 @@ mod upkeep;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
+use dfs_admin::Admin;
 use dfs_backup::{Depth, Pruning};
+use dfs_command::system::runtime;
+use dfs_command::{ClusterArgs, Code, Outcome, output};
 use dfs_common::wire::snapshots::Promotion;
 
 use self::opening::{init, open};
-use crate::args::BackupVerb;
-use crate::failure::Outcome;
-use crate::system::runtime;
+use crate::args::backup::BackupVerb;
 
 pub(crate) fn run(verb: &BackupVerb) -> Outcome {
-    if matches!(verb, BackupVerb::Restore(_)) {
-        return_memory_soon();
-    }
+    let admin = Admin::for_command(match verb {
+        BackupVerb::Create(it) => &it.show.cluster,
+        BackupVerb::Stop(it) => &it.cluster,
+        BackupVerb::Restore(it) => {
+            return_memory_soon();
+            &it.show.cluster
+        }
+        _ => &ClusterArgs { cluster: None },
+    });
     runtime::raise_descriptors();
     // Unlike a server, it compresses and calls the file system on its workers.
     let workers = std::thread::available_parallelism().map_or(2, |count| count.get().clamp(2, 8));
@@ -31,7 +37,7 @@ pub(crate) fn run(verb: &BackupVerb) -> Outcome {
         .worker_threads(workers)
         .enable_all()
         .build()?;
-    let outcome = runtime.block_on(Box::pin(dispatch(verb)));
+    let outcome = runtime.block_on(admin.run(Box::pin(dispatch(&admin, verb))));
     // A request to a store that does not answer cannot be interrupted.
     runtime.shutdown_background();
     outcome
@@ -51,11 +57,13 @@ fn return_memory_soon() {
     }
 }
 
-async fn dispatch(verb: &BackupVerb) -> Outcome {
+async fn dispatch(admin: &Admin, verb: &BackupVerb) -> Outcome {
     match verb {
-        BackupVerb::Init(arguments) => init(arguments).await,
-        BackupVerb::Create(arguments) => create::run(arguments).await,
-        BackupVerb::List { repository, output } => upkeep::list(&*open(repository).await?, *output).await,
+        BackupVerb::Init(arguments) => init(admin, arguments).await,
+        BackupVerb::Create(arguments) => create::run(admin, arguments).await,
+        BackupVerb::List { repository, output } => {
+            upkeep::list(admin.backup_list(&opening::request(repository)?).await?, *output)
+        }
         BackupVerb::Check {
             repository,
             quick,
@@ -83,8 +91,8 @@ async fn dispatch(verb: &BackupVerb) -> Outcome {
             };
             upkeep::prune(&open(repository).await?, &pruning, *output).await
         }
-        BackupVerb::Restore(arguments) if arguments.follow => standby::follow(arguments).await,
-        BackupVerb::Restore(arguments) => restore::run(arguments).await,
+        BackupVerb::Restore(arguments) if arguments.follow => standby::follow(admin, arguments).await,
+        BackupVerb::Restore(arguments) => restore::run(admin, arguments).await,
         BackupVerb::Promote { force, cluster } => {
             standby::promote(
                 if *force {
@@ -97,6 +105,9 @@ async fn dispatch(verb: &BackupVerb) -> Outcome {
             .await
         }
         BackupVerb::Drill(arguments) => drill::run(arguments).await,
-        BackupVerb::Stop { path, to, cluster } => create::stop(path, to, cluster).await,
+        BackupVerb::Stop(it) => {
+            output::line(&admin.backup_stop(&it.request).await?.message);
+            Ok(Code::Ok)
+        }
     }
 }

@@ -1,17 +1,19 @@
 //! Makes and opens repositories, with a passphrase from a file or a prompt.
 
-use crate::args::RepositoryArgs;
-use crate::failure::{Code, Failure, Outcome};
-use crate::members::login::{read_new_passphrase, read_passphrase};
-use crate::namespace::place::Cluster;
-use crate::output;
-use anyhow::Context as _;
-use dfs_backup::{Location, Repository};
-use dfs_common::wire::members::Confidential;
-use dfs_crypto::passphrase::PASSPHRASE_CHARS;
 use std::io::BufRead as _;
 use std::path::Path;
 use std::sync::Arc;
+
+use anyhow::Context as _;
+use dfs_admin::Admin;
+use dfs_admin::backup::repository::RepositoryRequest;
+use dfs_backup::Repository;
+use dfs_command::prompt::{read_new_passphrase, read_passphrase};
+use dfs_command::{Code, Outcome, output};
+use dfs_common::wire::members::Confidential;
+use dfs_crypto::passphrase::PASSPHRASE_CHARS;
+
+use crate::args::backup::RepositoryArgs;
 
 const PROMPT: &str = "Passphrase of the repository: ";
 
@@ -25,44 +27,19 @@ fn read_file(path: &Path) -> Outcome<Confidential> {
     Ok(Confidential(line))
 }
 
-pub(super) async fn init(RepositoryArgs { url, passphrase_file }: &RepositoryArgs) -> Outcome {
-    let passphrase = passphrase_file
-        .as_deref()
-        .map_or_else(|| read_new_passphrase(PROMPT), read_file)?;
-    if !PASSPHRASE_CHARS.contains(&passphrase.0.chars().count()) || passphrase.0.contains('\0') {
-        return Err(Failure::usage(format!(
-            "a passphrase has {} to {} characters",
-            PASSPHRASE_CHARS.start(),
-            PASSPHRASE_CHARS.end()
-        )));
-    }
-    Repository::init(url, &passphrase.0).await?;
-    output::line(&format!(
-        "{url} is a repository now; keep its passphrase outside the cluster, because nothing can be restored without it"
-    ));
+pub(super) fn passphrase(file: Option<&Path>) -> Outcome<Confidential> {
+    file.map_or_else(|| read_passphrase(PROMPT), read_file)
+}
+pub(super) async fn init(admin: &Admin, arguments: &RepositoryArgs) -> Outcome {
+    let (url, file) = (arguments.url.clone(), arguments.passphrase_file.as_deref());
+    let passphrase = file.map_or_else(|| read_new_passphrase(PROMPT), read_file)?;
+    output::line(&admin.backup_init(&RepositoryRequest { url, passphrase }).await?.message);
     Ok(Code::Ok)
 }
-
-pub(super) async fn open_at(url: &Location, passphrase_file: Option<&Path>) -> Outcome<Arc<Repository>> {
-    let passphrase = passphrase_file.map_or_else(|| read_passphrase(PROMPT), read_file)?;
-    Ok(Repository::open(url, &passphrase.0).await?)
+pub(super) fn request(arguments: &RepositoryArgs) -> Outcome<RepositoryRequest> {
+    let (url, passphrase) = (arguments.url.clone(), passphrase(arguments.passphrase_file.as_deref())?);
+    Ok(RepositoryRequest { url, passphrase })
 }
-
 pub(super) async fn open(arguments: &RepositoryArgs) -> Outcome<Arc<Repository>> {
-    open_at(&arguments.url, arguments.passphrase_file.as_deref()).await
-}
-
-/// In this order: an endpoint reserves 128 MiB of zeros, which stay unused only if the allocator
-/// cannot give it the memory that the hash of the passphrase has left.
-pub(super) async fn connect_and_open(
-    cluster: &Cluster,
-    what: &str,
-    (url, passphrase_file): (&Location, Option<&Path>),
-) -> Outcome<(Arc<dfs_backup::Cluster>, Arc<Repository>)> {
-    let connected = crate::snapshot::connect_both(cluster, what).await?;
-    let repository = open_at(url, passphrase_file).await;
-    if repository.is_err() {
-        connected.close().await;
-    }
-    Ok((connected, repository?))
+    Ok(Repository::open(&arguments.url, &request(arguments)?.passphrase.0).await?)
 }

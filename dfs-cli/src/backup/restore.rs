@@ -5,18 +5,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use dfs_admin::backup::problems::{RestoreReport, with_progress};
+use dfs_admin::paths::place;
+use dfs_admin::paths::target::{self, names_of};
+use dfs_admin::{Admin, CLUSTER_PREFIX, Place, Use};
 use dfs_backup::copy::Existing;
 use dfs_backup::format::Manifest;
 use dfs_backup::{BackupRestore, Cluster, Principalship, Repository, Target, restore_principals};
+use dfs_command::{ClusterArgs, Failure, Format, Outcome, files, output};
 use dfs_common::{InodeId, ValidName};
 
-use super::report::{Restored, with_progress};
 use super::rivals::LABEL;
-use crate::args::{BackupRestoreArgs, ChoiceArgs, ClusterArgs};
-use crate::failure::{Failure, Outcome};
-use crate::namespace::place::{self, Place, Use};
-use crate::snapshot::{connect_both, names_of};
-use crate::{audit, files, output};
+use crate::args::backup::{BackupRestoreArgs, ChoiceArgs};
 
 pub(super) fn path_of(choice: &ChoiceArgs) -> Option<String> {
     choice.of.as_ref().map(|path| format!("/{}", path.trim_matches('/')))
@@ -61,23 +61,22 @@ pub(super) async fn choose(repository: &Repository, choice: &ChoiceArgs) -> Outc
 pub(super) async fn connect(target: &Path, arguments: &ClusterArgs) -> Outcome<(Arc<Cluster>, InodeId)> {
     let place = Place::of_directory(target)?;
     let cluster = place.connect(arguments, Use::Change).await?;
-    super::create::check_admin(&cluster.loaded, "a restore into a cluster")?;
-    Ok((connect_both(&cluster, LABEL).await?, place.inode()?))
+    dfs_admin::backup::create::check_admin(&cluster.loaded, "a restore into a cluster")?;
+    Ok((
+        Admin::for_command(arguments).session(&cluster, LABEL).await?,
+        place.inode()?,
+    ))
 }
 
 /// Opens the repository, and connects to the cluster of the target, which need not exist yet.
 pub(super) async fn open_with(
-    place: &Place,
+    place: &target::Target<'_>,
     arguments: &BackupRestoreArgs,
 ) -> Outcome<(place::Cluster, Arc<Cluster>, Arc<Repository>)> {
-    let cluster = place.connect(&arguments.show.cluster, Use::Change).await?;
-    super::create::check_admin(&cluster.loaded, "a restore into a cluster")?;
-    let repository = (
-        &arguments.repository.url,
-        arguments.repository.passphrase_file.as_deref(),
-    );
-    let (connected, repository) = super::opening::connect_and_open(&cluster, LABEL, repository).await?;
-    Ok((cluster, connected, repository))
+    let cluster = place.connect(Use::Change).await?;
+    dfs_admin::backup::create::check_admin(&cluster.loaded, "a restore into a cluster")?;
+    let connected = place.admin.session(&cluster, LABEL).await?;
+    Ok((cluster, connected, super::opening::open(&arguments.repository).await?))
 }
 
 /// Returns how many principals it has added.
@@ -98,17 +97,24 @@ pub(super) async fn copy_files(
     with_progress("restoring", restore.tally, total, work).await
 }
 
-pub(super) async fn run(arguments: &BackupRestoreArgs) -> Outcome {
-    let Ok(place) = Place::of_directory(&arguments.target).or_else(|_| Place::planned(&arguments.target)) else {
-        return restore(arguments, super::opening::open(&arguments.repository).await?, None).await;
+pub(super) async fn run(admin: &Admin, arguments: &BackupRestoreArgs) -> Outcome {
+    let on_mount = |path: &Path| Place::of_directory(path).or_else(|_| Place::planned(path));
+    let (cluster, repository) = match target::Target::new(admin, &arguments.target, on_mount) {
+        Ok(place) => {
+            let (_, cluster, repository) = open_with(&place, arguments).await?;
+            (Some((place, cluster)), repository)
+        }
+        Err(failure) if arguments.target.starts_with(CLUSTER_PREFIX) => return Err(failure),
+        Err(_) => (None, super::opening::open(&arguments.repository).await?),
     };
-    let (_, cluster, repository) = open_with(&place, arguments).await?;
-    let outcome = restore(arguments, repository, Some(Arc::clone(&cluster))).await;
-    cluster.close().await;
-    outcome
+    restore(arguments, repository, cluster).await
 }
 
-async fn restore(arguments: &BackupRestoreArgs, repository: Arc<Repository>, cluster: Option<Arc<Cluster>>) -> Outcome {
+async fn restore(
+    arguments: &BackupRestoreArgs,
+    repository: Arc<Repository>,
+    cluster: Option<(target::Target<'_>, Arc<Cluster>)>,
+) -> Outcome {
     let target = &arguments.target;
     let mut paths = arguments
         .paths
@@ -134,11 +140,14 @@ async fn restore(arguments: &BackupRestoreArgs, repository: Arc<Repository>, clu
             )));
         }
     }
-    files::make_public_directories(target)?;
-    if paths.is_empty()
-        && !arguments.overwrite
-        && !files::is_empty(target).with_context(|| target.display().to_string())?
-    {
+    let is_empty = if let Some((place, _)) = cluster.as_ref().filter(|(it, _)| it.mount.is_none()) {
+        place.make_directories(0o755).await?;
+        place.list().await?.is_empty()
+    } else {
+        files::make_public_directories(target)?;
+        files::is_empty(target).with_context(|| target.display().to_string())?
+    };
+    if paths.is_empty() && !arguments.overwrite && !is_empty {
         return Err(Failure::usage(format!(
             "{} is not empty; choose a new directory, or add --overwrite",
             target.display()
@@ -150,7 +159,7 @@ async fn restore(arguments: &BackupRestoreArgs, repository: Arc<Repository>, clu
         Existing::Keep
     };
     let target = match cluster {
-        Some(cluster) => Target::Cluster(cluster, Place::of_directory(target)?.inode()?),
+        Some((place, cluster)) => Target::Cluster(cluster, place.inode().await?),
         None => Target::Local(target.clone()),
     };
     if let (Target::Cluster(cluster, _), false) = (&target, arguments.no_users)
@@ -166,7 +175,21 @@ async fn restore(arguments: &BackupRestoreArgs, repository: Arc<Repository>, clu
             .audit_header
             .as_deref()
             .ok_or_else(|| Failure::new("the files are restored, but the backup has no signed audit trail"))?;
-        audit::write_restored(file, header, &repository.audit_segments(&manifest).await?)?;
+        crate::audit::export::write_restored(file, header, &repository.audit_segments(&manifest).await?)?;
     }
-    Restored::new(format!("backup {}", manifest.id), restore.tally).print(arguments.show.output)
+    let report = RestoreReport::new(format!("backup {}", manifest.id), restore.tally);
+    conclude(&report, arguments.show.output)
+}
+
+pub(crate) fn print_restored(it: &RestoreReport) {
+    let [size, written] = [it.totals.bytes, it.written_bytes].map(output::bytes);
+    output::line(&format!(
+        "{}: {} entries, {size}; {written} written",
+        it.from, it.totals.entries
+    ));
+}
+
+pub(super) fn conclude(report: &RestoreReport, format: Format) -> Outcome {
+    output::print(format, report, || print_restored(report))?;
+    report.verdict()
 }

@@ -6,11 +6,10 @@
 use std::time::Duration;
 
 use dfs_backup::Cluster;
+use dfs_command::{Failure, Outcome};
 use dfs_common::wire::meta::SessionStatus;
 use dfs_common::{ErrorCode, Role, SessionId};
 use tokio::time::{Instant, sleep};
-
-use crate::failure::{Failure, Outcome};
 
 /// Ends the label of a restore's session, also in release aee6836f.
 pub(super) const LABEL: &str = "dfs backup restore";

@@ -3,20 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dfs_admin::backup::problems::{Problems, RestoreReport, with_progress};
+use dfs_admin::{Admin, Place, Target};
 use dfs_backup::copy::Sample;
 use dfs_backup::{Error, Follower, Tally};
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, config, moment, on_signal, output};
 use dfs_common::wire::snapshots::{Promotion, SnapshotChange, Standby};
 use dfs_common::{ErrorCode, InodeId};
 use tokio::time::{Instant, sleep};
 
-use super::report::{Problems, Restored, with_progress};
 use super::restore::{find, path_of};
 use super::rivals;
-use crate::args::{BackupRestoreArgs, ClusterArgs};
-use crate::failure::{Code, Failure, Outcome};
-use crate::namespace::place::Place;
-use crate::server::serve::on_signal;
-use crate::{config, moment, output};
+use crate::args::backup::BackupRestoreArgs;
 
 const LOOK_EVERY: Duration = Duration::from_secs(3);
 const AGAIN_AFTER: Duration = Duration::from_secs(15);
@@ -30,7 +28,7 @@ const SAMPLE_BYTES: u64 = 64 << 20;
 /// No backup is restored during a check, so checks get at most one part in this many of the time.
 const CHECK_SHARE: u32 = 20;
 
-struct Following<'a> {
+struct FollowerLoop<'a> {
     arguments: &'a BackupRestoreArgs,
     follower: Follower,
     /// A backup that had problems, and when it is tried again.
@@ -41,33 +39,29 @@ struct Following<'a> {
     checks: u64,
 }
 
-pub(super) async fn follow(arguments: &BackupRestoreArgs) -> Outcome {
-    let place = Place::planned(&arguments.target)?;
+pub(super) async fn follow(admin: &Admin, arguments: &BackupRestoreArgs) -> Outcome {
+    let place = Target::new(admin, &arguments.target, Place::planned)?;
     let (connection, cluster, repository) = super::restore::open_with(&place, arguments).await?;
-    let following = async {
-        let newest = find(&repository, &arguments.choice).await?.pop();
-        let follower = Follower {
-            cluster: Arc::clone(&cluster),
-            target: (InodeId::ROOT, connection.names_in_cluster(&place).await?),
-            of: newest.map(|it| it.path).or_else(|| path_of(&arguments.choice)),
-            repository,
-        };
-        let mut following = Following {
-            arguments,
-            follower,
-            failed: None,
-            repair_after: REPAIR_AFTER[0],
-            next_check: Instant::now(),
-            checks: moment::now().to_parts().0.unsigned_abs(),
-        };
-        following.run().await
+
+    let newest = find(&repository, &arguments.choice).await?.pop();
+    let follower = Follower {
+        cluster: Arc::clone(&cluster),
+        target: (InodeId::ROOT, place.names_in(&connection).await?),
+        of: newest.map(|it| it.path).or_else(|| path_of(&arguments.choice)),
+        repository,
     };
-    let outcome = following.await;
-    cluster.close().await;
-    outcome
+    let mut following = FollowerLoop {
+        arguments,
+        follower,
+        failed: None,
+        repair_after: REPAIR_AFTER[0],
+        next_check: Instant::now(),
+        checks: moment::now().to_parts().0.unsigned_abs(),
+    };
+    following.run().await
 }
 
-impl Following<'_> {
+impl FollowerLoop<'_> {
     async fn run(&mut self) -> Outcome {
         let cluster = Arc::clone(&self.follower.cluster);
         let mut session = rivals::wait_until_alone(&cluster).await?;
@@ -117,7 +111,10 @@ impl Following<'_> {
         let (id, total, tally) = (due.manifest.id.clone(), due.manifest.root.totals(), Arc::default());
         let restore = async { Ok(self.follower.restore(standby, due, &tally).await?) };
         with_progress("restoring", &tally, Some(total), restore).await?;
-        let printed = Restored::new(format!("backup {id}"), &tally).print(self.arguments.show.output);
+        let printed = super::restore::conclude(
+            &RestoreReport::new(format!("backup {id}"), &tally),
+            self.arguments.show.output,
+        );
         match printed {
             Ok(_) => (self.failed, self.repair_after) = (None, REPAIR_AFTER[0]),
             Err(failure) => self.note_failure(id, &failure),

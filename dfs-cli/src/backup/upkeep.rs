@@ -2,45 +2,13 @@
 
 use std::sync::Arc;
 
-use dfs_backup::format::{Manifest, Totals};
+use dfs_admin::backup::problems::{Problems, with_progress};
+use dfs_admin::backup::repository::BackupList;
 use dfs_backup::{CheckReport, Depth, Pruning, Repository, Tally};
+use dfs_command::{Code, Failure, Format, Outcome, Table, output};
 use serde::Serialize;
 
-use super::report::{Problems, with_progress};
-use crate::args::Format;
-use crate::failure::{Code, Failure, Outcome};
-use crate::output::{self, Table};
-
-#[derive(Debug, Serialize)]
-pub(super) struct View {
-    id: String,
-    time: String,
-    cluster: String,
-    path: String,
-    #[serde(flatten)]
-    totals: Totals,
-    added_bytes: u64,
-    /// Files that could not be read.
-    skipped: u64,
-}
-
-impl View {
-    pub(super) fn of(manifest: &Manifest) -> Self {
-        Self {
-            id: manifest.id.clone(),
-            time: output::utc(manifest.time),
-            cluster: manifest.cluster.to_string(),
-            path: manifest.path.clone(),
-            totals: manifest.root.totals(),
-            added_bytes: manifest.added_bytes,
-            skipped: manifest.skipped,
-        }
-    }
-}
-
-pub(super) async fn list(repository: &Repository, format: Format) -> Outcome {
-    let (manifests, damage) = repository.manifests().await?;
-    let views: Vec<View> = manifests.iter().map(View::of).collect();
+pub(super) fn list(BackupList { backups: views, damage }: BackupList, format: Format) -> Outcome {
     output::print(format, &views, || {
         let mut table = Table::new(&["ID", "TIME", "ENTRIES", "SIZE", "ADDED", "SKIPPED", "PATH"]);
         for it in &views {
@@ -58,13 +26,13 @@ pub(super) async fn list(repository: &Repository, format: Format) -> Outcome {
         table.print();
     })?;
     for error in &damage {
-        output::complain(&error.to_string());
+        output::complain(error);
     }
     Ok(if damage.is_empty() { Code::Ok } else { Code::Failed })
 }
 
 #[derive(Debug, Serialize)]
-struct Checked {
+struct CheckView {
     #[serde(flatten)]
     report: CheckReport,
     #[serde(flatten)]
@@ -77,7 +45,7 @@ pub(super) async fn check(repository: &Repository, depth: Depth, format: Format)
         Ok(dfs_backup::check(repository, depth, &tally).await?)
     })
     .await?;
-    let checked = Checked {
+    let checked = CheckView {
         report,
         problems: Problems::of(&tally),
     };

@@ -8,15 +8,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
+use dfs_command::system::runtime;
+use dfs_command::{Failure, Outcome, Table, output};
 use measure::{Row, compare};
 use serde::{Deserialize, Serialize};
-use workload::{Stopped, Workload};
+use workload::{Abort, Workload};
 
-use crate::args::BenchArgs;
-use crate::failure::{Failure, Outcome};
-use crate::output::{self, Table};
-use crate::server::serve;
-use crate::system::runtime;
+use crate::args::observe::BenchArgs;
 
 /// What `-o json` prints and `--compare` reads. The names are an interface.
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,7 +37,7 @@ pub(crate) fn run(arguments: &BenchArgs) -> Outcome {
 }
 
 fn read(path: &Path) -> Outcome<View> {
-    let text = crate::files::read_text(path)?;
+    let text = dfs_command::files::read_text(path)?;
     serde_json::from_str(&text).map_err(|error| {
         Failure::usage(format!(
             "{}: not a result of dfs bench -o json: {error}",
@@ -55,7 +53,7 @@ fn measure(directory: &Path, limit: Duration) -> Outcome<Vec<Row>> {
     let path = own.path().to_owned();
     let not_removed = format!("cannot remove {}", path.display());
     let measured = runtime::block_on(async {
-        let stop = serve::on_signal()?;
+        let stop = dfs_command::system::signals::on_signal()?;
         let work = move || {
             let workload = Workload {
                 directory: &path,
@@ -69,7 +67,7 @@ fn measure(directory: &Path, limit: Duration) -> Outcome<Vec<Row>> {
     let removed = own.close().context(not_removed);
     match measured {
         Ok(rows) => removed.map(|()| rows).map_err(Failure::from),
-        Err(Stopped::Interrupted) if removed.is_ok() => Err(Failure::new("interrupted; its files are removed")),
+        Err(Abort::Interrupted) if removed.is_ok() => Err(Failure::new("interrupted; its files are removed")),
         Err(stopped) => Err(stopped.into()),
     }
 }

@@ -27,7 +27,7 @@ const ROWS: u32 = 8;
 
 /// Why there is no result.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Stopped {
+pub(super) enum Abort {
     #[error("interrupted")]
     Interrupted,
     #[error("{work}")]
@@ -43,14 +43,14 @@ pub(super) struct Workload<'a> {
 }
 
 impl Workload<'_> {
-    pub(super) fn run(&self) -> Result<Vec<Row>, Stopped> {
+    pub(super) fn run(&self) -> Result<Vec<Row>, Abort> {
         let content = noise(PIECE_BYTES);
         let mut rows = self.small_files(&content[..SMALL_BYTES])?;
         rows.extend(self.large_file(&content)?);
         Ok(rows)
     }
 
-    fn small_files(&self, content: &[u8]) -> Result<Vec<Row>, Stopped> {
+    fn small_files(&self, content: &[u8]) -> Result<Vec<Row>, Abort> {
         let path = |number: usize| self.directory.join(format!("small-{number}"));
         let renamed = |number: usize| self.directory.join(format!("renamed-{number}"));
         let create = self.repeat("create+fsync", SMALL_FILES_MAX, |number| {
@@ -63,7 +63,7 @@ impl Workload<'_> {
         for number in 0..count {
             File::open(path(number))
                 .and_then(|file| forget(&file))
-                .map_err(|source| Stopped::Failed { work: "read", source })?;
+                .map_err(|source| Abort::Failed { work: "read", source })?;
         }
         let read = self.repeat("read", count, |number| {
             let found = fs::read(path(number))?;
@@ -82,9 +82,9 @@ impl Workload<'_> {
         Ok(vec![create, stat, read, rename, unlink])
     }
 
-    fn large_file(&self, piece: &[u8]) -> Result<Vec<Row>, Stopped> {
+    fn large_file(&self, piece: &[u8]) -> Result<Vec<Row>, Abort> {
         let path: PathBuf = self.directory.join("large");
-        let failed = |work| move |source| Stopped::Failed { work, source };
+        let failed = |work| move |source| Abort::Failed { work, source };
 
         let work = "sequential write";
         let mut file = File::create_new(&path).map_err(failed(work))?;
@@ -121,13 +121,13 @@ impl Workload<'_> {
         work: &'static str,
         count: usize,
         mut operation: impl FnMut(usize) -> io::Result<()>,
-    ) -> Result<Row, Stopped> {
+    ) -> Result<Row, Abort> {
         let mut timer = Timer::start(self.limit / ROWS);
         for number in 0..count {
             self.check()?;
             timer
                 .time(|| operation(number))
-                .map_err(|source| Stopped::Failed { work, source })?;
+                .map_err(|source| Abort::Failed { work, source })?;
             if timer.is_over() {
                 break;
             }
@@ -135,9 +135,9 @@ impl Workload<'_> {
         Ok(timer.end(work))
     }
 
-    fn check(&self) -> Result<(), Stopped> {
+    fn check(&self) -> Result<(), Abort> {
         if self.stop.is_cancelled() {
-            Err(Stopped::Interrupted)
+            Err(Abort::Interrupted)
         } else {
             Ok(())
         }
@@ -202,6 +202,6 @@ mod tests {
             "{rows:?}"
         );
         stop.cancel();
-        assert!(matches!(workload.run(), Err(Stopped::Interrupted)));
+        assert!(matches!(workload.run(), Err(Abort::Interrupted)));
     }
 }

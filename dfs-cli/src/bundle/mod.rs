@@ -12,18 +12,16 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
+use dfs_command::system::runtime;
+use dfs_command::{ClusterFile, Code, Failure, Outcome, config, files, output};
 use dfs_common::Timestamp;
+use dfs_daemon::running::{self, LocalProcess};
 use part::{Part, name_of};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 
-use crate::args::BundleArgs;
-use crate::config::{self, Loaded};
-use crate::failure::{Code, Failure, Outcome};
+use crate::args::observe::BundleArgs;
 use crate::observe::scrape;
-use crate::system::running::{self, Running};
-use crate::system::runtime;
-use crate::{files, mounting, output};
 
 /// What this program is asked about the cluster.
 const QUESTIONS: [(&str, &[&str]); 8] = [
@@ -73,7 +71,11 @@ pub(crate) fn run(arguments: &BundleArgs) -> Outcome {
         .unwrap_or_default()
         .as_secs();
     let time = output::utc(Timestamp::from_parts(now.cast_signed(), 0));
-    let name = format!("dfs-bundle-{}-{}", mounting::host_name(), time.replace([':', '-'], ""));
+    let name = format!(
+        "dfs-bundle-{}-{}",
+        dfs_net::machine::host_name(),
+        time.replace([':', '-'], "")
+    );
     let to = arguments.to.clone().unwrap_or_else(|| format!("{name}.tar").into());
     if to.exists() {
         return Err(Failure::usage(format!(
@@ -99,7 +101,7 @@ pub(crate) fn run(arguments: &BundleArgs) -> Outcome {
     Ok(Code::Ok)
 }
 
-async fn collect(cluster: Outcome<Loaded>) -> Outcome<Vec<Part>> {
+async fn collect(cluster: Outcome<ClusterFile>) -> Outcome<Vec<Part>> {
     let program = std::env::current_exe()?;
     let mut waiting: Vec<JoinHandle<Part>> = Vec::new();
     let mut parts = Vec::new();
@@ -144,12 +146,12 @@ async fn collect(cluster: Outcome<Loaded>) -> Outcome<Vec<Part>> {
 }
 
 /// Whether a process belongs to this cluster, as far as its configuration can be read.
-fn is_part_of(running: &Running, cluster: &Loaded) -> bool {
+fn is_part_of(running: &LocalProcess, cluster: &ClusterFile) -> bool {
     let its = running.config.as_ref().and_then(|path| config::read(path).ok());
     its.is_none_or(|its| its.config.cluster == cluster.config.cluster)
 }
 
-fn of_machine(cluster: Option<&Loaded>, running: &[Running]) -> Vec<Part> {
+fn of_machine(cluster: Option<&ClusterFile>, running: &[LocalProcess]) -> Vec<Part> {
     let processes: Vec<_> = running
         .iter()
         .map(|running| format!("{} {}", running.process.pid, running.command))

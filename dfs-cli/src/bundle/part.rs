@@ -8,11 +8,10 @@ use std::path::{Component, Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use dfs_command::Code;
 use rustix::fs::{Mode, OFlags};
 use tokio::process::Command;
 use tokio::time::timeout;
-
-use crate::failure::Code;
 
 /// Commands about a cluster that does not answer end by themselves before that.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(20);

@@ -3,18 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use dfs_admin::cluster::status::{self, ChainView, ResyncView};
+use dfs_admin::names::storage_name;
 use dfs_client::AdminClient;
 use dfs_client::admin::{ChainReport, ChunkComparison, Depth};
+use dfs_command::{ClusterArgs, Code, Failure, Format, Outcome, ShowArgs, block_on, config, output};
 use dfs_common::{BlockIndex, ChainId, ErrorCode};
 use dfs_health::Health;
 use serde::Serialize;
 
-use crate::args::{ChainVerb, ClusterArgs, Format, ShowArgs};
-use crate::cluster::status::{self, ChainView, ResyncView};
-use crate::failure::{Code, Failure, Outcome};
-use crate::names::storage_name;
-use crate::output;
-use crate::system::runtime::block_on;
+use crate::args::ChainVerb;
 
 /// Differences that disappear within this time are writes in flight.
 const CONVERGE_WITHIN: Duration = Duration::from_secs(5);
@@ -59,7 +57,7 @@ pub(crate) fn run(verb: &ChainVerb) -> Outcome {
 
 fn chains(cluster: &ClusterArgs) -> Outcome<Vec<ChainView>> {
     block_on(async {
-        let client = status::connect(cluster).await?;
+        let client = config::find(cluster)?.connect_admin().await?;
         let known = client.status().await?;
         client.close().await;
         Ok(status::view(&known).chains)
@@ -90,7 +88,7 @@ struct Look<'a> {
 }
 
 async fn watch(show: &ShowArgs, interval: Duration, until: Until) -> Outcome {
-    let client = status::connect(&show.cluster).await?;
+    let client = config::find(&show.cluster)?.connect_admin().await?;
     let mut rates = Rates::default();
     let start = Instant::now();
     loop {
@@ -203,7 +201,7 @@ struct ReplicaView {
 }
 
 async fn verify(ids: &[u32], depth: Depth, show: &ShowArgs) -> Outcome {
-    let client = status::connect(&show.cluster).await?;
+    let client = config::find(&show.cluster)?.connect_admin().await?;
     let known = client.status().await?;
     let all: Vec<_> = known.routing.chains.keys().copied().collect();
     if let Some(unknown) = ids.iter().find(|&&id| !all.contains(&ChainId(id))) {

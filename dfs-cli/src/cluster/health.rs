@@ -3,17 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use dfs_common::time::write_seconds;
-use dfs_common::{HealthChange, HealthCode, HealthEvent};
+use dfs_admin::cluster::health::EventsRequest;
+use dfs_admin::cluster::status::StatusView;
+use dfs_admin::{Admin, Empty};
+use dfs_command::{Code, Format, Outcome, ShowArgs, Table, output};
+use dfs_common::{HealthChange, HealthCode};
 use dfs_health::{Finding, Health, explain, wrap};
-use serde::Serialize;
 
-use crate::args::{ClusterArgs, EventsArgs, Format, HealthArgs, HealthVerb, ShowArgs};
-use crate::cluster::status::{self, StatusView};
-use crate::config;
-use crate::failure::{Code, Failure, Outcome};
-use crate::output::{self, Table};
-use crate::system::runtime;
+use crate::args::health::{HealthArgs, HealthVerb};
+use crate::calling::{self, Query};
 
 pub(crate) fn run(arguments: &HealthArgs) -> Outcome {
     match &arguments.verb {
@@ -22,53 +20,16 @@ pub(crate) fn run(arguments: &HealthArgs) -> Outcome {
         Some(HealthVerb::Detail(show_args)) => show(show_args, print_findings),
         Some(HealthVerb::Explain { code, output }) => print_explanation(*code, *output),
         Some(HealthVerb::List { output }) => list(*output),
-        Some(HealthVerb::Mute { code, seconds, cluster }) => {
-            if *code == HealthCode::NoLeader {
-                return Err(Failure::usage(
-                    "NO_LEADER cannot be muted: only a leader knows what is muted",
-                ));
-            }
-            if *seconds == 0 {
-                return Err(Failure::usage(format!(
-                    "--for is 0; to unmute the code: dfs health unmute {code}"
-                )));
-            }
-            mute(cluster, *code, *seconds)?;
-            output::line(&format!("{code} is muted for {}", write_seconds(*seconds)));
-            Ok(Code::Ok)
-        }
-        Some(HealthVerb::Unmute { code, cluster }) => {
-            mute(cluster, *code, 0)?;
-            output::line(&format!("{code} is no longer muted"));
-            Ok(Code::Ok)
-        }
+        Some(HealthVerb::Mute(it)) => it.send(Admin::health_mute),
+        Some(HealthVerb::Unmute(it)) => it.send(Admin::health_unmute),
     }
 }
 
-fn mute(cluster: &ClusterArgs, code: HealthCode, seconds: u32) -> Outcome<()> {
-    runtime::block_on(async {
-        let client = config::find(cluster)?.connect_admin().await?;
-        client.mute(code, seconds).await?;
-        client.close().await;
-        Ok(())
-    })
-}
-
-#[derive(Debug, Serialize)]
-struct HealthView<'a> {
-    health: Health,
-    findings: &'a [Finding],
-}
-
 fn show(arguments: &ShowArgs, print: impl FnOnce(&StatusView)) -> Outcome {
-    let view = runtime::block_on(status::fetch(&arguments.cluster))?;
-    let short = HealthView {
-        health: view.health,
-        findings: &view.findings,
-    };
-    output::print(arguments.output, &short, || {
+    let view = calling::call(&arguments.cluster, Admin::health, &Empty {})?;
+    output::print(arguments.output, &view, || {
         output::line(&output::coloured(&view.health.to_string()));
-        print(&view);
+        print(&view.status);
     })?;
     Ok(match view.health {
         Health::Ok => Code::Ok,
@@ -186,51 +147,20 @@ fn print_explanation(code: HealthCode, format: Format) -> Outcome {
 fn list(format: Format) -> Outcome {
     let all: Vec<_> = HealthCode::ALL.iter().map(|&code| explain(code)).collect();
     output::print(format, &all, || {
-        let mut table = Table::new(&["CODE", "SEVERITY", "MEANING"]);
-        for explanation in &all {
-            table.row([
+        output::table(["CODE", "SEVERITY", "MEANING"], &all, |explanation| {
+            [
                 explanation.code.to_string(),
                 explanation.severity.to_string(),
                 explanation.summary.to_owned(),
-            ]);
-        }
-        table.print();
+            ]
+        });
     })
 }
 
-#[derive(Debug, Serialize)]
-struct EventView {
-    time: String,
-    change: HealthChange,
-    code: HealthCode,
-    subject: String,
-    /// As it was when the finding was raised.
-    detail: String,
-}
-
-impl From<HealthEvent> for EventView {
-    fn from(event: HealthEvent) -> Self {
-        Self {
-            time: output::utc(event.at),
-            change: event.change,
-            code: event.problem.code,
-            subject: event.problem.subject,
-            detail: event.problem.detail,
-        }
-    }
-}
-
-pub(crate) fn events(arguments: &EventsArgs) -> Outcome {
-    let events = runtime::block_on(async {
-        let client = config::find(&arguments.show.cluster)?.connect_admin().await?;
-        let events = client.health_events(arguments.since.seconds_ago()).await?;
-        client.close().await;
-        Outcome::Ok(events)
-    })?;
-    let views: Vec<EventView> = events.into_iter().map(EventView::from).collect();
-    output::print(arguments.show.output, &views, || {
+pub(crate) fn events(arguments: &Query<EventsRequest>) -> Outcome {
+    arguments.print(Admin::events, |views| {
         let mut table = Table::new(&["TIME", "CHANGE", "CODE", "FINDING"]);
-        for event in &views {
+        for event in views {
             let change = match event.change {
                 HealthChange::Raised => "raised",
                 HealthChange::Cleared => "cleared",

@@ -1,17 +1,13 @@
 //! Prints the status for people.
 
-use super::status::{ChainView, ResyncView, StatusView, StorageView, fetch};
-use crate::args::ShowArgs;
-use crate::failure::Outcome;
-use crate::output::{self, Table};
-use crate::system::runtime;
+use dfs_admin::Admin;
+use dfs_admin::cluster::status::{ChainView, ResyncView, StatusView, StorageView};
+use dfs_command::{Outcome, ShowArgs, Table, output};
 
-pub(crate) fn show(arguments: &ShowArgs) -> Outcome {
-    let view = runtime::block_on(fetch(&arguments.cluster))?;
-    if let Some(error) = view.unreached {
-        return Err(error.into());
-    }
-    output::print(arguments.output, &view, || print_status(&view))
+use crate::calling;
+
+pub(crate) fn show(show: &ShowArgs) -> Outcome {
+    calling::list(show, Admin::status, print_status)
 }
 
 pub(crate) fn resync_line(resync: &ResyncView) -> String {
@@ -84,11 +80,9 @@ fn print_status(view: &StatusView) {
     print_storage(&view.storage);
     output::line("");
     if !view.gateways.is_empty() {
-        let mut table = Table::new(&["GATEWAY", "STATE"]);
-        for gateway in &view.gateways {
-            table.row([gateway.name.clone(), output::coloured(gateway.state)]);
-        }
-        table.print();
+        output::table(["GATEWAY", "STATE"], &view.gateways, |gateway| {
+            [gateway.name.clone(), output::coloured(gateway.state)]
+        });
         output::line("");
     }
     print_chains(&view.chains);
@@ -101,19 +95,21 @@ fn print_status(view: &StatusView) {
 }
 
 pub(crate) fn print_storage(nodes: &[StorageView]) {
-    let mut table = Table::new(&["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL", "MACHINE"]);
-    for node in nodes {
-        table.row([
-            node.name.clone(),
-            output::coloured(node.state),
-            node.duty.to_owned(),
-            node.address.clone(),
-            output::bytes(node.used_bytes),
-            output::bytes(node.total_bytes),
-            output::or_dash(node.machine.as_slice()),
-        ]);
-    }
-    table.print();
+    output::table(
+        ["STORAGE", "STATE", "DUTY", "ADDRESS", "USED", "TOTAL", "MACHINE"],
+        nodes,
+        |node| {
+            [
+                node.name.clone(),
+                output::coloured(node.state),
+                node.duty.to_owned(),
+                node.address.clone(),
+                output::bytes(node.used_bytes),
+                output::bytes(node.total_bytes),
+                output::or_dash(node.machine.as_slice()),
+            ]
+        },
+    );
 }
 
 pub(crate) fn print_chains(chains: &[ChainView]) {

@@ -1,9 +1,8 @@
 //! Finds the conflict that a command names.
 
+use dfs_command::{Failure, Outcome};
 use dfs_common::ConflictId;
 use dfs_common::conflict::ConflictEntry;
-
-use crate::failure::{Failure, Outcome};
 
 pub(super) fn number(text: &str) -> Outcome<ConflictId> {
     text.parse()

@@ -11,13 +11,12 @@ use std::process::ExitStatus;
 use anyhow::Context;
 use dfs_client::Client;
 use dfs_client::conflicts::{Version, Versions};
+use dfs_command::{Failure, Outcome};
 use dfs_common::ConflictId;
 use dfs_common::conflict::ConflictEntry;
 use tokio::fs::File;
 use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
-
-use crate::failure::{Failure, Outcome};
 
 /// Merges one conflict. If anything fails, the conflict stays open.
 pub(super) async fn run(

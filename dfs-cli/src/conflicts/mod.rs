@@ -8,16 +8,13 @@ mod merge;
 mod resolve;
 mod view;
 
+use dfs_command::{ClusterArgs, Failure, Format, Outcome, ShowArgs, block_on, config, output};
 use dfs_common::{ConflictId, ErrorCode};
 
-use crate::args::{ClusterArgs, ConflictsVerb, Format, ShowArgs};
-use crate::cluster::status;
-use crate::failure::{Failure, Outcome};
-use crate::output;
-use crate::system::runtime::block_on;
+use crate::args::conflicts::ConflictsVerb;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Listed {
+enum Selection {
     All,
     Unresolved,
 }
@@ -26,7 +23,7 @@ pub(crate) fn run(verb: &ConflictsVerb) -> Outcome {
     let format = |json: bool, show: &ShowArgs| if json { Format::Json } else { show.output };
     match verb {
         ConflictsVerb::List { all, json, show } => {
-            let listed = if *all { Listed::All } else { Listed::Unresolved };
+            let listed = if *all { Selection::All } else { Selection::Unresolved };
             block_on(list(listed, format(*json, show), &show.cluster))
         }
         ConflictsVerb::Show { id, json, show } => {
@@ -36,12 +33,12 @@ pub(crate) fn run(verb: &ConflictsVerb) -> Outcome {
     }
 }
 
-async fn list(which: Listed, format: Format, cluster: &ClusterArgs) -> Outcome {
-    let client = status::connect(cluster).await?;
+async fn list(which: Selection, format: Format, cluster: &ClusterArgs) -> Outcome {
+    let client = config::find(cluster)?.connect_admin().await?;
     let listed = client.conflicts().await;
     client.close().await;
     let mut listed = listed?;
-    listed.retain(|entry| which == Listed::All || !entry.conflict.state.is_resolved());
+    listed.retain(|entry| which == Selection::All || !entry.conflict.state.is_resolved());
     let views: Vec<_> = listed.iter().map(|entry| view::view(entry, None)).collect();
     output::print(format, &views, || {
         for line in view::list_lines(&views) {
@@ -51,7 +48,7 @@ async fn list(which: Listed, format: Format, cluster: &ClusterArgs) -> Outcome {
 }
 
 async fn show_one(id: ConflictId, format: Format, cluster: &ClusterArgs) -> Outcome {
-    let client = status::connect(cluster).await?;
+    let client = config::find(cluster)?.connect_admin().await?;
     let looked = async {
         let entry = lookup::find(client.conflicts().await?, id)?;
         let file = match &entry.path {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use dfs_client::Client;
 use dfs_client::conflicts::Choice;
+use dfs_command::{Code, Failure, Outcome, block_on, config, on_signal, output};
 use dfs_common::conflict::ConflictEntry;
 use dfs_common::{ConflictId, ConflictPolicy, ConflictState, ErrorCode};
 use tokio_util::sync::CancellationToken;
@@ -13,20 +14,14 @@ use tokio_util::sync::CancellationToken;
 use super::lookup::{find, number};
 use super::merge::{self, interrupted};
 use super::view::readable;
-use crate::args::ResolveArgs;
-use crate::config;
-use crate::failure::{Code, Failure, Outcome};
-use crate::mounting;
-use crate::output;
-use crate::server::serve::on_signal;
-use crate::system::runtime::block_on;
+use crate::args::conflicts::ResolveArgs;
 
 /// Interval between two rounds of `--watch`.
 const LOOK: Duration = Duration::from_secs(5);
 
 /// What the arguments request.
 #[derive(Debug, PartialEq, Eq)]
-enum Wanted {
+enum Wish {
     Keep(ConflictId, Choice),
     Run(ConflictId, String),
     All { run: Option<String>, watch: bool },
@@ -43,7 +38,7 @@ fn choice(text: &str) -> Outcome<Choice> {
     }
 }
 
-fn wanted(arguments: &ResolveArgs) -> Outcome<Wanted> {
+fn wanted(arguments: &ResolveArgs) -> Outcome<Wish> {
     let ResolveArgs {
         id,
         keep,
@@ -58,11 +53,11 @@ fn wanted(arguments: &ResolveArgs) -> Outcome<Wanted> {
         (_, Some(_), Some(_)) => usage("--keep chooses and --run merges: give one of them"),
         (Some(_), _, _) if *all => usage("give the number of a conflict or --all, not both"),
         (_, Some(_), _) if *all => usage("with --all, each file's policy decides what to keep: leave out --keep"),
-        (None, None, run) if *all => Ok(Wanted::All { run, watch: *watch }),
+        (None, None, run) if *all => Ok(Wish::All { run, watch: *watch }),
         _ if *watch => usage("--watch needs --all"),
         (None, _, _) => usage("which conflict? give its number (dfs conflicts list), or --all"),
-        (Some(id), Some(keep), None) => Ok(Wanted::Keep(number(id)?, choice(keep)?)),
-        (Some(id), None, Some(run)) => Ok(Wanted::Run(number(id)?, run)),
+        (Some(id), Some(keep), None) => Ok(Wish::Keep(number(id)?, choice(keep)?)),
+        (Some(id), None, Some(run)) => Ok(Wish::Run(number(id)?, run)),
         (Some(_), None, None) => usage("how should it be resolved? --keep current|other|both, or --run COMMAND"),
     }
 }
@@ -70,7 +65,7 @@ fn wanted(arguments: &ResolveArgs) -> Outcome<Wanted> {
 pub(super) fn run(arguments: &ResolveArgs) -> Outcome {
     let wanted = wanted(arguments)?;
     let loaded = config::find(&arguments.cluster)?;
-    let options = mounting::client_options(&loaded, "dfs conflicts")?;
+    let options = dfs_command::client_options::client_options(&loaded, "dfs conflicts")?;
     block_on(async {
         let client = Client::connect(options).await?;
         let stop = on_signal()?;
@@ -92,7 +87,7 @@ fn who() -> String {
     let named = |variable| std::env::var(variable).ok().filter(|name| !name.is_empty());
     let user = named("SUDO_USER").or_else(|| named("USER"));
     let user = user.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()));
-    format!("{user}@{}", mounting::host_name())
+    format!("{user}@{}", dfs_net::machine::host_name())
 }
 
 struct Resolver {
@@ -102,20 +97,20 @@ struct Resolver {
 }
 
 impl Resolver {
-    async fn run(&self, wanted: &Wanted) -> Outcome {
+    async fn run(&self, wanted: &Wish) -> Outcome {
         match wanted {
-            Wanted::Keep(id, choice) => {
+            Wish::Keep(id, choice) => {
                 let entry = self.entry(*id).await?;
                 output::line(&self.keep(&entry, *choice).await?);
                 Ok(Code::Ok)
             }
-            Wanted::Run(id, command) => {
+            Wish::Run(id, command) => {
                 let entry = self.entry(*id).await?;
                 output::line(&self.merge(&entry, command).await?);
                 Ok(Code::Ok)
             }
-            Wanted::All { run, watch: false } => Ok(self.all(run.as_deref(), &mut BTreeMap::new()).await?),
-            Wanted::All { run, watch: true } => self.watch(run.as_deref()).await,
+            Wish::All { run, watch: false } => Ok(self.all(run.as_deref(), &mut BTreeMap::new()).await?),
+            Wish::All { run, watch: true } => self.watch(run.as_deref()).await,
         }
     }
 
@@ -237,9 +232,10 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::args::{Cli, ConflictsVerb, Verb};
+    use crate::args::conflicts::ConflictsVerb;
+    use crate::args::{Cli, Verb};
 
-    fn parse(line: &str) -> Outcome<Wanted> {
+    fn parse(line: &str) -> Outcome<Wish> {
         let line = format!("dfs conflicts resolve {line}");
         let words = line.split(' ').filter(|word| !word.is_empty());
         match Cli::try_parse_from(words).unwrap().verb {
@@ -251,15 +247,15 @@ mod tests {
     #[test]
     fn arguments_say_one_thing() {
         let id = ConflictId(12);
-        let every = |run: Option<&str>, watch| Wanted::All {
+        let every = |run: Option<&str>, watch| Wish::All {
             run: run.map(str::to_owned),
             watch,
         };
         for (line, expected) in [
-            ("12 --keep current", Wanted::Keep(id, Choice::Current)),
-            ("12 --keep other", Wanted::Keep(id, Choice::Other)),
-            ("--keep both 12", Wanted::Keep(id, Choice::Both)),
-            ("12 --run merge", Wanted::Run(id, "merge".into())),
+            ("12 --keep current", Wish::Keep(id, Choice::Current)),
+            ("12 --keep other", Wish::Keep(id, Choice::Other)),
+            ("--keep both 12", Wish::Keep(id, Choice::Both)),
+            ("12 --run merge", Wish::Run(id, "merge".into())),
             ("--all", every(None, false)),
             ("--all --run merge --watch", every(Some("merge"), true)),
         ] {

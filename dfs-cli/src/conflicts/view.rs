@@ -1,12 +1,12 @@
 //! Formats conflicts for output. Pure.
 
+use dfs_admin::names::storage_name;
+use dfs_command::Table;
+use dfs_command::output::{self, utc};
 use dfs_common::conflict::ConflictEntry;
 use dfs_common::units::BLOCK_SIZE_BYTES;
 use dfs_common::{ChunkVector, ConflictPolicy, ConflictState, HybridClock, Layout, Resolution};
 use serde::Serialize;
-
-use crate::names::storage_name;
-use crate::output::{self, Table, utc};
 
 #[derive(Debug, Serialize)]
 pub(super) struct ConflictView {

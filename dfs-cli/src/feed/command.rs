@@ -8,11 +8,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use dfs_command::{Failure, Outcome};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncWriteExt;
 
 use super::line::{Line, joined};
-use crate::failure::{Failure, Outcome};
 
 #[derive(Debug)]
 pub(super) struct Command {
@@ -22,9 +22,9 @@ pub(super) struct Command {
 }
 
 /// Kills a command that is given up, with its children. They could deliver beside its successor.
-struct Running(Option<Pid>);
+struct KillGuard(Option<Pid>);
 
-impl Drop for Running {
+impl Drop for KillGuard {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
             let _ = kill_process_group(group, Signal::KILL);
@@ -67,7 +67,7 @@ impl Command {
             .process_group(0)
             .spawn()
             .with_context(|| format!("{name} cannot be started"))?;
-        let mut running = Running(child.id().and_then(|pid| Pid::from_raw(pid.cast_signed())));
+        let mut running = KillGuard(child.id().and_then(|pid| Pid::from_raw(pid.cast_signed())));
         let mut input = child.stdin.take().context("it has no input")?;
         let ran = async {
             let written = input.write_all(joined(lines).as_bytes()).await;

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use dfs_command::{Code, Failure, Outcome, config, on_signal, output};
 use dfs_common::wire::feed::{EventKind, EventQuery, EventStart, FeedChange, FeedName, PathOrigin};
 
 use super::command::Command;
@@ -12,10 +13,7 @@ use super::hourly::HourlyFiles;
 use super::line::Line;
 use super::nats::Nats;
 use super::source::{Outage, Source, is_transient};
-use crate::args::FeedRunArgs;
-use crate::failure::{Code, Failure, Outcome};
-use crate::server::serve::on_signal;
-use crate::{config, output};
+use crate::args::feed::FeedRunArgs;
 
 /// How often the position is stored. It bounds what a crash repeats.
 const STORE_EVERY: Duration = Duration::from_secs(1);

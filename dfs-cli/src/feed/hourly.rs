@@ -9,10 +9,10 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use dfs_command::output;
 use serde::Deserialize;
 
 use super::line::{Line, joined};
-use crate::output;
 
 /// Names the feed that writes here, and is locked while it runs.
 const OWNER: &str = ".feed";
@@ -39,7 +39,7 @@ struct End {
 }
 
 #[derive(Deserialize)]
-struct Identified {
+struct LineId {
     id: u64,
 }
 
@@ -85,7 +85,7 @@ fn mend(file: &File) -> anyhow::Result<Option<u64>> {
     let mut line = vec![0; (end - start) as usize];
     file.read_exact_at(&mut line, start)?;
     Ok(Some(
-        serde_json::from_slice::<Identified>(&line)
+        serde_json::from_slice::<LineId>(&line)
             .context("its last line is no event")?
             .id,
     ))
@@ -98,7 +98,7 @@ impl HourlyFiles {
         fs::create_dir_all(directory).with_context(named)?;
         let mut lock = open(directory, OWNER).with_context(named)?;
         ensure!(
-            crate::system::lock::take(&lock).is_ok(),
+            dfs_command::system::lock::take(&lock).is_ok(),
             "another dfs feed run writes to {}",
             named()
         );

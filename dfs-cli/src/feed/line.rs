@@ -1,11 +1,9 @@
 //! An event as one line of JSON. Programs rely on its fields.
 
+use dfs_command::{Outcome, output};
 use dfs_common::Timestamp;
 use dfs_common::wire::feed::{EventKind, FileEvent};
 use serde::Serialize;
-
-use crate::failure::Outcome;
-use crate::output;
 
 /// An event that is ready to be delivered.
 #[derive(Clone, Debug)]

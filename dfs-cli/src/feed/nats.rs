@@ -16,11 +16,10 @@ use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::publish::PublishAck;
 use async_nats::jetstream::{self, stream};
 use async_nats::{ConnectErrorKind, ConnectOptions, ServerAddr};
+use dfs_command::{Failure, Outcome, files, output};
 
 use super::line::Line;
-use crate::args::FeedRunArgs;
-use crate::failure::{Failure, Outcome};
-use crate::{files, output};
+use crate::args::feed::FeedRunArgs;
 
 /// Most messages in flight.
 const WINDOW_MAX: usize = 512;

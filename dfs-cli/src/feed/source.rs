@@ -3,12 +3,9 @@
 use std::time::Duration;
 
 use dfs_client::AdminClient;
+use dfs_command::{ClusterFile, Failure, Outcome, output};
 use dfs_common::wire::feed::{EventPage, EventQuery, EventStart};
 use dfs_common::{Error, ErrorCode, InodeId, RetryClass};
-
-use crate::config::Loaded;
-use crate::failure::{Failure, Outcome};
-use crate::output;
 
 /// How long one request waits at the leader for a new record.
 const WAIT: Duration = Duration::from_secs(1);
@@ -52,7 +49,7 @@ pub(super) struct Source {
     /// What errors call it.
     name: String,
     pub(super) client: AdminClient,
-    loaded: Loaded,
+    loaded: ClusterFile,
     token: Option<String>,
     query: EventQuery,
     is_at_end: bool,
@@ -61,7 +58,7 @@ pub(super) struct Source {
 impl Source {
     pub(super) fn new(
         name: String,
-        (client, loaded, token): (AdminClient, Loaded, Option<String>),
+        (client, loaded, token): (AdminClient, ClusterFile, Option<String>),
         query: EventQuery,
     ) -> Self {
         Self {

@@ -4,26 +4,25 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
+use dfs_admin::{Admin, Place, Target, Use};
+use dfs_command::{Code, Failure, Outcome, output};
 use dfs_common::InodeId;
 use dfs_common::wire::feed::{EventKind, EventQuery, EventStart, FileEvent, PathOrigin};
 
 use super::line::{Line, joined};
 use super::source::Source;
-use crate::args::WatchArgs;
-use crate::failure::{Code, Failure, Outcome};
-use crate::namespace::place::{Place, Use};
-use crate::output;
-use crate::system::runtime::block_on;
+use crate::args::feed::WatchArgs;
+use crate::calling;
 
 pub(crate) fn watch(arguments: &WatchArgs) -> Outcome {
-    block_on(print_events(arguments))
+    calling::with_admin(&arguments.cluster, async |admin| print_events(admin, arguments).await)
 }
 
 /// The directory to watch, and the only path in it that matters, if a file was named.
-fn directory_of(named: Place) -> Outcome<(Place, Option<Vec<u8>>)> {
+async fn directory_of(named: Target<'_>) -> Outcome<(Target<'_>, Option<Vec<u8>>)> {
     match (named.path.parent(), named.path.file_name()) {
-        (Some(parent), Some(name)) if !named.path.is_dir() => {
-            Ok((Place::of_directory(parent)?, Some([b"/", name.as_bytes()].concat())))
+        (Some(parent), Some(name)) if !named.is_directory().await? => {
+            Ok((named.join(parent), Some([b"/", name.as_bytes()].concat())))
         }
         _ => Ok((named, None)),
     }
@@ -37,9 +36,9 @@ fn concerns(event: &FileEvent, (only, inode): (Option<&[u8]>, InodeId)) -> bool 
 
 /// The event of a rename can overtake its answer to the mount, and until that arrives the kernel
 /// still resolves the old name. So this looks for two seconds.
-async fn has_left(mut is_there: impl FnMut() -> bool) -> bool {
+async fn has_left(mut is_there: impl AsyncFnMut() -> bool) -> bool {
     for _ in 0..40 {
-        if !is_there() {
+        if !is_there().await {
             return true;
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -47,13 +46,13 @@ async fn has_left(mut is_there: impl FnMut() -> bool) -> bool {
     false
 }
 
-async fn print_events(arguments: &WatchArgs) -> Outcome {
-    let named = Place::of_directory(&arguments.path)?;
-    let inode = named.inode()?;
-    let (place, only) = directory_of(named)?;
-    let cluster = place.connect(&arguments.cluster, Use::Read).await?;
+async fn print_events(admin: &Admin, arguments: &WatchArgs) -> Outcome {
+    let named = Target::new(admin, &arguments.path, Place::of_directory)?;
+    let inode = named.inode().await?;
+    let (place, only) = directory_of(named).await?;
+    let cluster = place.connect(Use::Read).await?;
     let query = EventQuery {
-        directory: place.inode()?,
+        directory: place.inode().await?,
         start: arguments
             .after
             .map_or(EventStart::Now, |id| EventStart::At(id.saturating_add(1))),
@@ -70,11 +69,12 @@ async fn print_events(arguments: &WatchArgs) -> Outcome {
         output::complain(&format!("watching {named} after id {last}"));
     }
     let prefix = place.path.as_os_str().as_bytes();
+    let prefix = prefix.strip_suffix(b"/").unwrap_or(prefix);
     loop {
         let is_move = |event: &FileEvent| event.kind == EventKind::Moved;
         // An earlier move may be the one that brought the directory here.
         let moved_away = match page.events.iter().position(is_move) {
-            Some(at) if has_left(|| place.inode().ok() == Some(query.directory)).await => Some(at),
+            Some(at) if has_left(async || place.inode().await.ok() == Some(query.directory)).await => Some(at),
             _ => None,
         };
         let events = page.events[..moved_away.unwrap_or(page.events.len())].iter();
@@ -108,7 +108,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_move_counts_although_the_kernel_learns_of_it_later() {
         let answered = tokio::time::Instant::now() + Duration::from_millis(300);
-        assert!(has_left(|| tokio::time::Instant::now() < answered).await);
-        assert!(!has_left(|| true).await);
+        assert!(has_left(async || tokio::time::Instant::now() < answered).await);
+        assert!(!has_left(async || true).await);
     }
 }

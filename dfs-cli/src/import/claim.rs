@@ -11,11 +11,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use dfs_backup::copy::{Inode, Provenance};
+use dfs_command::{Failure, Outcome, config, files};
 use dfs_fuse::mounts::{self, FILE_SYSTEM_TYPE, MountEntry};
 use serde::{Deserialize, Serialize};
-
-use crate::failure::{Failure, Outcome};
-use crate::{config, files};
 
 /// Runs that are remembered for a target. Copies of older ones need `--overwrite`.
 const RUNS_MAX: usize = 10_000;
@@ -51,7 +49,7 @@ impl Claim {
     pub(super) fn take(source: &Path, list: Option<String>, target: &Path, mount: &MountEntry) -> Outcome<Self> {
         let named = || target.display().to_string();
         let directory = File::open(target).with_context(named)?;
-        if let Err(fs::TryLockError::WouldBlock) = crate::system::lock::take(&directory) {
+        if let Err(fs::TryLockError::WouldBlock) = dfs_command::system::lock::take(&directory) {
             return Err(Failure::new(format!("another import into {} is running", named())));
         }
         let found = directory.metadata().with_context(named)?;

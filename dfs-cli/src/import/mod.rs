@@ -16,22 +16,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
+use dfs_admin::namespace::access;
+use dfs_admin::paths::place;
 use dfs_backup::copy::{Action, Contents, Copier, Directory, Existing, Options, Original, measure};
 use dfs_backup::format::Totals;
 use dfs_backup::{Excluded, Holes, Lists, LocalSource, LocalTarget, Owners, Problem, Tally};
+use dfs_command::system::runtime;
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, files, output};
 use dfs_common::access::ACCESS_ATTRIBUTE;
 use dfs_fuse::mounts::MountEntry;
 use serde::Serialize;
 
 use self::claim::{Claim, OwnCopies};
 use self::old_cluster::OldCluster;
-pub(crate) use self::old_cluster::run_tied;
 use self::progress::with_progress;
-use crate::args::ImportArgs;
-use crate::failure::{Code, Failure, Outcome};
-use crate::namespace::{access, place, sync};
-use crate::system::runtime;
-use crate::{files, output};
+use crate::args::import::ImportArgs;
+use crate::calling;
+
+pub(crate) use self::old_cluster::run_tied;
 
 /// Problems in the JSON report. All of them go to stderr.
 const PROBLEMS_LISTED: usize = 1_000;
@@ -178,7 +180,10 @@ fn claim_target(source: &Path, excluded: &Excluded, (target, mount): (&Path, &Mo
     let wanted = list_of(source)?;
     let claim = Claim::take(source, wanted.clone(), target, mount)?;
     if wanted.is_none() && list_of(target)?.is_some_and(|list| claim.has_copied(&list)) {
-        access::remove_own(&place::Place::of(target)?)?;
+        calling::with_admin(&ClusterArgs { cluster: None }, async |admin| {
+            let target = dfs_admin::paths::target::Target::new(admin, target, place::Place::of)?;
+            access::remove_own(&target).await.map(|()| Code::Ok)
+        })?;
     }
     Ok((claim, Lists::Copied))
 }
@@ -205,7 +210,7 @@ struct Import {
 }
 
 /// Every further entry would fail too. The cause has been reported.
-struct Stopped;
+struct Abort;
 
 impl Import {
     /// For the progress of the other passes.
@@ -215,7 +220,7 @@ impl Import {
         Ok(self.tally.done())
     }
 
-    fn run(&self, total: Totals, mount: &MountEntry) -> Outcome<Result<(), Stopped>> {
+    fn run(&self, total: Totals, mount: &MountEntry) -> Outcome<Result<(), Abort>> {
         // The comparison reads the files that seem to be right.
         let quick = Options {
             contents: Contents::ByTime,
@@ -249,7 +254,7 @@ impl Import {
         [copying, verifying]: [&str; 2],
         (options, found): (Options, &Arc<Tally>),
         (total, mount): (Totals, &MountEntry),
-    ) -> Outcome<Result<(), Stopped>> {
+    ) -> Outcome<Result<(), Abort>> {
         let check = Options {
             action: Action::Check,
             only: options.only.clone(),
@@ -258,17 +263,17 @@ impl Import {
         if let Err(stopped) = self.pass(copying, options, (&self.tally, total)) {
             return Ok(Err(stopped));
         }
-        sync::make_durable(&mount.mount_point)?;
+        files::make_durable(&mount.mount_point)?;
         Ok(self.pass(verifying, check, (found, total)))
     }
 
-    fn pass(&self, name: &str, options: Options, (tally, total): (&Arc<Tally>, Totals)) -> Result<(), Stopped> {
+    fn pass(&self, name: &str, options: Options, (tally, total): (&Arc<Tally>, Totals)) -> Result<(), Abort> {
         let copier = Copier::new(options, Arc::clone(tally));
         let pass = || self.runtime.block_on(copier.whole(&self.source, &self.target));
         with_progress(name, (tally, Some(total)), pass).map_err(|error| {
             let path = tally.stopped_at().unwrap_or_else(|| ".".to_owned());
             self.tally.report(path, error.for_path());
-            Stopped
+            Abort
         })
     }
 }

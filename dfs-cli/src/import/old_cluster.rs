@@ -14,19 +14,17 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use dfs_command::files::CLUSTER_FILE;
+use dfs_command::system::daemon::{self, Log};
+use dfs_command::system::process::Process;
+use dfs_command::{ClusterFile, Code, Failure, Outcome, config, output};
 use dfs_common::{NodeName, Role};
 use dfs_fuse::IfInUse;
+use dfs_setup::dev::ports;
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
-use crate::args::TiedArgs;
-use crate::config::{self, Loaded};
-use crate::dev::ports;
-use crate::failure::{Code, Failure, Outcome};
-use crate::files::CLUSTER_FILE;
-use crate::output;
-use crate::system::daemon::{self, Log};
-use crate::system::process::Process;
+use crate::args::import::TiedArgs;
 
 /// The servers of an import that was killed need this long to end.
 const STOP_BOUND: Duration = Duration::from_secs(10);
@@ -223,7 +221,7 @@ fn check_program(program: &Path) -> Outcome<PathBuf> {
 }
 
 /// The servers whose data is on this machine. Any other would start with an empty directory.
-fn find_servers(directory: &Path, client: &Loaded) -> Outcome<BTreeMap<NodeName, Loaded>> {
+fn find_servers(directory: &Path, client: &ClusterFile) -> Outcome<BTreeMap<NodeName, ClusterFile>> {
     let homes = directory.join("nodes");
     let mut servers = BTreeMap::new();
     for home in fs::read_dir(&homes).with_context(|| homes.display().to_string())? {
@@ -268,7 +266,7 @@ fn wait_until_stopped(name: &str, data: &Path) -> Outcome<()> {
 
 /// Writes a configuration with absolute paths and new addresses. Optional keys are written only if
 /// the original has them, so the old program knows all of them.
-fn write_config(path: &Path, original: &Loaded, addresses: &BTreeMap<NodeName, SocketAddr>) -> Outcome<()> {
+fn write_config(path: &Path, original: &ClusterFile, addresses: &BTreeMap<NodeName, SocketAddr>) -> Outcome<()> {
     // Nothing listens there, so a server that is left out counts as down.
     let nowhere = SocketAddr::from(([127, 0, 0, 1], 1));
     let address = |name| addresses.get(&name).copied().unwrap_or(nowhere);

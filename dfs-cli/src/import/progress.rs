@@ -5,11 +5,10 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use dfs_admin::report::Progress;
 use dfs_backup::Tally;
 use dfs_backup::format::Totals;
-use dfs_console::Progress;
-
-use crate::output;
+use dfs_command::output;
 
 const DRAW_EVERY: Duration = Duration::from_millis(200);
 

@@ -1,37 +1,25 @@
 //! `dfs keys` and `dfs shred`: the key service, for administrators.
 
-mod backup;
-mod custodians;
-mod restore;
-mod retire;
-mod setup;
-mod show;
-mod snapshot;
+pub(crate) mod show;
 
-pub(crate) use restore::Unsealed;
-pub(crate) use retire::shred;
+use dfs_admin::Admin;
+use dfs_command::{Code, Outcome, block_on};
+use dfs_setup::keys::{backup, custodians, restore, setup};
 
-use crate::args::KeysVerb;
-use crate::failure::Outcome;
-use crate::system::runtime::block_on;
+use crate::args::keys::KeysVerb;
+use crate::calling;
 
 pub(crate) fn run(verb: &KeysVerb) -> Outcome {
     match verb {
-        KeysVerb::Status(arguments) => block_on(show::status(arguments)),
-        KeysVerb::List(arguments) => block_on(show::list(arguments)),
-        KeysVerb::Rotate {
-            volume, wait, cluster, ..
-        } => {
-            let until = if *wait {
-                retire::Until::Destroyed
-            } else {
-                retire::Until::Begun
-            };
-            block_on(retire::rotate(volume.as_deref(), until, cluster))
-        }
+        KeysVerb::Status(arguments) => show::status(arguments),
+        KeysVerb::List(arguments) => calling::list(arguments, Admin::keys_list, |all| show::print_list(all)),
+        KeysVerb::Rotate(it) => match calling::call(&it.cluster, Admin::keys_rotate, &it.request)?.skipped_files {
+            0 => Ok(Code::Ok),
+            _ => Ok(Code::Degraded),
+        },
         KeysVerb::Backup(arguments) => block_on(backup::run(arguments)),
         KeysVerb::Restore(arguments) => restore::run(arguments),
-        KeysVerb::Server(verb) => crate::cluster::servers::run(dfs_common::Role::Keys, verb),
+        KeysVerb::Server(verb) => dfs_setup::servers::moving::run(dfs_common::Role::Keys, verb),
         KeysVerb::Custodians(verb) => custodians::run(verb),
         KeysVerb::Setup {
             directory,

@@ -1,19 +1,15 @@
 //! `dfs cert`: shows, renews and revokes certificates.
 
-use dfs_client::AdminClient;
+use dfs_admin::Admin;
+use dfs_admin::members::entrance::Entrance;
 use dfs_client::members::check_expiry;
-use dfs_common::{NodeName, PrincipalName, Role, UserId};
+use dfs_command::{Code, Outcome, ShowArgs, Table, block_on, config, now, output};
+use dfs_common::Role;
 use dfs_crypto::Credentials;
 use dfs_crypto::term::Renewal;
 use serde::Serialize;
 
-use super::entrance::Entrance;
-use crate::args::{CertVerb, ClusterArgs, ShowArgs};
-use crate::config::{self, Loaded};
-use crate::failure::{Code, Failure, Outcome};
-use crate::moment::now;
-use crate::output::{self, Table};
-use crate::system::runtime::block_on;
+use crate::args::members::CertVerb;
 
 #[derive(Debug, Serialize)]
 struct Status {
@@ -48,7 +44,7 @@ pub(crate) fn run(verb: &CertVerb) -> Outcome {
             }
             Ok(Code::Ok)
         }),
-        CertVerb::Revoke { name, cluster } => block_on(revoke(name, cluster)),
+        CertVerb::Revoke(it) => it.send(Admin::cert_revoke),
     }
 }
 
@@ -102,48 +98,4 @@ fn print(status: &Status) {
     if let Some(address) = &status.address {
         output::paragraph(&format!("The address for dfs login: {address}"));
     }
-}
-
-async fn revoke(text: &str, cluster: &ClusterArgs) -> Outcome {
-    let loaded = config::find(cluster)?;
-    let client = loaded.connect_admin().await?;
-    let name = match (text.parse::<NodeName>(), text.parse::<PrincipalName>()) {
-        (Ok(name), _) => name,
-        (_, Ok(user)) => crate::names::find_user(&client.principals().await?, &user)?.id.into(),
-        _ => {
-            return Err(Failure::usage(format!(
-                "{text:?} is neither a user nor a name such as client-2"
-            )));
-        }
-    };
-    client.revoke(name).await.map_err(Failure::plain)?;
-    output::line(&format!(
-        "The certificates of {text} are revoked, and their mounts have ended."
-    ));
-    if UserId::of(name).is_some() && !loaded.config.keys.is_empty() {
-        output::line(&format!(
-            "The user can still log in; to end that: dfs user disable {text}"
-        ));
-    }
-    rotate_held(&loaded, &client, name).await?;
-    client.close().await;
-    Ok(Code::Ok)
-}
-
-/// Makes the keys useless that a member may have kept.
-pub(crate) async fn rotate_held(loaded: &Loaded, client: &AdminClient, name: NodeName) -> Outcome<()> {
-    if loaded.config.keys.is_empty() || name.role == Role::Storage {
-        return Ok(());
-    }
-    let volumes = client.rotate_held(name).await.map_err(|error| {
-        Failure::plain(error.context("the keys that it has had are not rotated; repeat the command"))
-    })?;
-    if !volumes.is_empty() {
-        let volumes: Vec<_> = volumes.iter().map(ToString::to_string).collect();
-        output::line(&format!(
-            "The keys of volume {} rotate; see: dfs keys list",
-            volumes.join(", ")
-        ));
-    }
-    Ok(())
 }

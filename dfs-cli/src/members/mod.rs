@@ -2,7 +2,4 @@
 //! (docs/internals/access.md).
 
 pub(crate) mod cert;
-pub(crate) mod credentials;
-pub(crate) mod entrance;
-pub(crate) mod join;
-pub(crate) mod login;
+pub(crate) mod ways;

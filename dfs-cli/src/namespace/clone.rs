@@ -6,14 +6,13 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use anyhow::Context;
+use dfs_admin::Place;
+use dfs_command::{Failure, Outcome, output};
 use dfs_common::clone::SHARED_ATTRIBUTE;
 use rustix::fs::OFlags;
 use serde::Serialize;
 
-use super::place::Place;
-use crate::args::CloneArgs;
-use crate::failure::{Failure, Outcome};
-use crate::output;
+use crate::args::snapshot::CloneArgs;
 
 #[derive(Debug, Serialize)]
 struct View {

@@ -4,18 +4,21 @@ use std::fs::OpenOptions;
 use std::io::{self, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc;
 
+use dfs_admin::paths::place::is_gone;
+use dfs_admin::{Place, Target};
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, output};
 use dfs_common::clone::SHARED_ATTRIBUTE;
 use dfs_common::policy::CACHE_ATTRIBUTE;
+use dfs_common::wire::namespace::FileKind;
 use parking_lot::Mutex;
 use rustix::fs::OFlags;
 
-use super::place::{Place, is_gone};
-use crate::args::WarmArgs;
-use crate::failure::{Code, Failure, Outcome};
-use crate::output;
+use crate::args::gateway::WarmArgs;
+use crate::calling;
 
 const READERS: usize = 8;
 
@@ -103,12 +106,15 @@ fn warm(place: &Place) -> Outcome<Totals> {
         if place.path.is_file() {
             sender.send(place.path.clone())?;
         }
-        place.walk(move |path, kind| {
-            if kind.is_file() {
-                Ok(sender.send(path.to_owned())?)
-            } else {
-                Ok(())
-            }
+        calling::with_admin(&ClusterArgs { cluster: None }, async move |admin| {
+            let send = async |entry: &Target<'_>, kind| match kind {
+                FileKind::Regular => Ok(sender.send(entry.path.clone())?),
+                _ => Ok(()),
+            };
+            Target::new(admin, &place.path, Place::of)?
+                .walk(send)
+                .await
+                .map(|()| Code::Ok)
         })
     })?;
     Ok(totals)

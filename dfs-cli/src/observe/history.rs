@@ -1,276 +1,45 @@
 //! `dfs history`: the work of all mounts and the cluster's capacity over time.
 
-use std::collections::BTreeMap;
-
+use dfs_admin::observe::history::HistoryView;
+use dfs_command::output;
+use dfs_common::Timestamp;
 use dfs_common::units::readable_size;
-use dfs_common::wire::history::{History, Period, Sample};
-use dfs_common::wire::observe::{Answer, Question, SLOW_MS};
-use dfs_common::{Role, Timestamp};
-use serde::Serialize;
-use tokio::task::JoinSet;
-
-use crate::args::{HistoryArgs, PeriodArg};
-use crate::cluster::status;
-use crate::failure::{Failure, Outcome};
-use crate::moment;
-use crate::output::{self, Table};
-use crate::system::runtime::block_on;
-
-/// Mounts report once a second, so a sample is complete this long after its end.
-const REPORTED_WITHIN_S: u64 = 2;
-
-/// One failure in this many requests is 99.999 %.
-const REQUESTS_PER_FAILURE: u64 = 100_000;
-
-/// A forecast needs this many samples, and takes the longest period that has them.
-const TREND_SAMPLES_MIN: usize = 12;
-
-#[derive(Debug, Serialize)]
-struct View {
-    period: &'static str,
-    step_seconds: u64,
-    length_seconds: u64,
-    /// In seconds since 1970, like the start of a sample.
-    end: u64,
-    now: Option<Rates>,
-    capacity: Option<Capacity>,
-    levels: Vec<Level>,
-    samples: Vec<Rates>,
-}
-
-#[derive(Debug, Serialize)]
-struct Rates {
-    start: u64,
-    requests_per_second: f64,
-    failed_per_second: f64,
-    read_bytes_per_second: f64,
-    written_bytes_per_second: f64,
-    p50_us: Option<u32>,
-    p99_us: Option<u32>,
-    used_bytes: Option<u64>,
-}
-
-#[derive(Debug, PartialEq, Serialize)]
-struct Capacity {
-    used_bytes: u64,
-    total_bytes: u64,
-    /// The time over which the growth was measured. `None`: the history is too short.
-    trend_seconds: Option<u64>,
-    /// `None`: it does not grow.
-    full_in_seconds: Option<u64>,
-}
-
-#[derive(Debug, Serialize)]
-struct Level {
-    period: &'static str,
-    /// `met`, `missed` or `idle`.
-    state: &'static str,
-    requests: u64,
-    failed: u64,
-    succeeded_percent: Option<f64>,
-    p50_us: Option<u32>,
-    p99_us: Option<u32>,
-}
-
-const fn name(period: Period) -> &'static str {
-    match period {
-        Period::Hour => "hour",
-        Period::Day => "day",
-        Period::Month => "month",
-    }
-}
-
-pub(crate) fn history(arguments: &HistoryArgs) -> Outcome {
-    let history = block_on(fetch(arguments))?;
-    let period = match arguments.period {
-        PeriodArg::Hour => Period::Hour,
-        PeriodArg::Day => Period::Day,
-        PeriodArg::Month => Period::Month,
-    };
-    let end = u64::try_from(moment::now().nanos / 1_000_000_000).unwrap_or(0);
-    let view = View {
-        period: name(period),
-        step_seconds: period.step_s(),
-        length_seconds: period.length_s(),
-        end,
-        now: rates(&history, Period::Hour, end)
-            .pop()
-            .filter(|it| it.start + 6 * Period::Hour.step_s() > end),
-        capacity: capacity(&history),
-        levels: Period::EVERY.map(|period| level(&history, period)).into(),
-        samples: rates(&history, period, end),
-    };
-    output::print(arguments.show.output, &view, || print(&view))
-}
-
-/// What all metadata servers have. Each has nearly everything, so a silent one is not waited for.
-async fn fetch(arguments: &HistoryArgs) -> Outcome<History> {
-    let client = status::connect(&arguments.show.cluster).await?;
-    let mut asking = JoinSet::new();
-    for server in client
-        .servers()
-        .await
-        .into_iter()
-        .filter(|(name, _)| name.role == Role::Meta)
-    {
-        let client = client.clone();
-        asking.spawn(async move { client.observe(server, Question::History { since_s: 0 }).await });
-    }
-    let (majority, mut answers, mut all, mut failure) = (asking.len() / 2 + 1, 0, History::default(), None);
-    let patience = |answers| std::time::Duration::from_millis(if answers < majority { 5_000 } else { 100 });
-    while let Ok(Some(Ok(answer))) = tokio::time::timeout(patience(answers), asking.join_next()).await {
-        match answer {
-            Ok(Answer::History(history)) => {
-                all.merge(&history);
-                answers += 1;
-            }
-            other => failure = other.err().or(failure),
-        }
-    }
-    client.close().await;
-    match failure {
-        _ if answers > 0 => Ok(all),
-        Some(error) if error.code != dfs_common::ErrorCode::BadMessage => Err(error.into()),
-        _ => Err(Failure::new(
-            "no metadata server keeps a history; see: dfs upgrade status",
-        )),
-    }
-}
-
-fn rates(history: &History, period: Period, end_s: u64) -> Vec<Rates> {
-    let samples = history.of(period).into_iter().filter_map(|(start, sample)| {
-        // A long step shows while it is under way.
-        let seconds = end_s.saturating_sub(start + REPORTED_WITHIN_S).min(period.step_s());
-        let rate = |count: u64| count as f64 / seconds as f64;
-        (seconds >= Period::Hour.step_s() && start + period.length_s() >= end_s).then(|| Rates {
-            start,
-            requests_per_second: rate(sample.count()),
-            failed_per_second: rate(sample.failed),
-            read_bytes_per_second: rate(sample.read_bytes),
-            written_bytes_per_second: rate(sample.written_bytes),
-            p50_us: sample.percentile_us(50),
-            p99_us: sample.percentile_us(99),
-            used_bytes: (sample.total_bytes > 0).then_some(sample.used_bytes),
-        })
-    });
-    samples.collect()
-}
-
-fn level(history: &History, period: Period) -> Level {
-    let mut sum = Sample::default();
-    history.of(period).values().for_each(|sample| sum.add(sample));
-    let (requests, p99_us) = (sum.count(), sum.percentile_us(99));
-    let is_met = sum.failed <= requests / REQUESTS_PER_FAILURE && p99_us.map(u64::from) <= Some(SLOW_MS * 1000);
-    Level {
-        period: name(period),
-        state: match requests {
-            0 => "idle",
-            _ if is_met => "met",
-            _ => "missed",
-        },
-        requests,
-        failed: sum.failed,
-        succeeded_percent: (requests > 0).then(|| 100.0 * (1.0 - sum.failed as f64 / requests as f64)),
-        p50_us: sum.percentile_us(50),
-        p99_us,
-    }
-}
-
-#[expect(clippy::cast_sign_loss, reason = "it grows")]
-fn capacity(history: &History) -> Option<Capacity> {
-    let [hour, day, month] = Period::EVERY.map(|period| {
-        let mut samples = history.of(period);
-        samples.retain(|_, it| it.total_bytes > 0);
-        samples
-    });
-    let Sample {
-        used_bytes,
-        total_bytes,
-        ..
-    } = *hour.last_key_value()?.1;
-    let trend = [&month, &day, &hour]
-        .into_iter()
-        .find(|it| it.len() >= TREND_SAMPLES_MIN);
-    let growth = trend.map(bytes_per_second).filter(|&growth| growth > 0.0);
-    Some(Capacity {
-        used_bytes,
-        total_bytes,
-        trend_seconds: trend.and_then(|it| Some(it.last_key_value()?.0 - it.first_key_value()?.0)),
-        full_in_seconds: growth.map(|growth| (total_bytes.saturating_sub(used_bytes) as f64 / growth) as u64),
-    })
-}
-
-/// The slope of the line that fits best, by least squares.
-fn bytes_per_second(samples: &BTreeMap<u64, Sample>) -> f64 {
-    let Some((first_s, first)) = samples.first_key_value() else {
-        return 0.0;
-    };
-    let points = || {
-        samples
-            .iter()
-            .map(|(at_s, it)| ((at_s - first_s) as f64, it.used_bytes as f64 - first.used_bytes as f64))
-    };
-    let mean_s = points().map(|(at_s, _)| at_s).sum::<f64>() / samples.len() as f64;
-    let spread: f64 = points().map(|(at_s, _)| (at_s - mean_s).powi(2)).sum();
-    points().map(|(at_s, bytes)| (at_s - mean_s) * bytes).sum::<f64>() / spread
-}
 
 #[expect(clippy::cast_sign_loss, reason = "no rate is negative")]
-fn print(view: &View) {
+pub(crate) fn print(view: &HistoryView) {
     let time = |us: Option<u32>| us.map_or_else(|| "-".into(), |us| output::duration(us.into()));
-    let mut table = Table::new(&[
-        "TIME",
-        "REQUESTS/S",
-        "FAILED/S",
-        "READ/S",
-        "WRITTEN/S",
-        "P50",
-        "P99",
-        "USED",
-    ]);
-    for it in &view.samples {
-        table.row([
-            output::utc(Timestamp::from_nanos(
-                it.start.cast_signed().saturating_mul(1_000_000_000),
-            )),
-            format!("{:.1}", it.requests_per_second),
-            format!("{:.1}", it.failed_per_second),
-            readable_size(it.read_bytes_per_second as u64),
-            readable_size(it.written_bytes_per_second as u64),
-            time(it.p50_us),
-            time(it.p99_us),
-            it.used_bytes.map_or_else(|| "-".into(), readable_size),
-        ]);
-    }
-    table.print();
+    output::table(
+        [
+            "TIME",
+            "REQUESTS/S",
+            "FAILED/S",
+            "READ/S",
+            "WRITTEN/S",
+            "P50",
+            "P99",
+            "USED",
+        ],
+        &view.samples,
+        |it| {
+            [
+                output::utc(Timestamp::from_nanos(
+                    it.start.cast_signed().saturating_mul(1_000_000_000),
+                )),
+                format!("{:.1}", it.requests_per_second),
+                format!("{:.1}", it.failed_per_second),
+                readable_size(it.read_bytes_per_second as u64),
+                readable_size(it.written_bytes_per_second as u64),
+                time(it.p50_us),
+                time(it.p99_us),
+                it.used_bytes.map_or_else(|| "-".into(), readable_size),
+            ]
+        },
+    );
     if let Some(it) = &view.capacity {
         let full = it
             .full_in_seconds
             .map(|left| format!("; full in {:.1} days at this rate", left as f64 / 86_400.0));
         let (used, total) = (readable_size(it.used_bytes), readable_size(it.total_bytes));
         output::paragraph(&format!("{used} of {total} are used{}", full.unwrap_or_default()));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn steady_growth_gives_the_time_that_is_left_and_none_gives_no_time() {
-        let forecast = |bytes_per_second: u64| {
-            let mut history = History::default();
-            for at_s in (0..=200).step_by(10) {
-                let sample = Sample {
-                    used_bytes: 1_000 + at_s * bytes_per_second,
-                    total_bytes: 10_000,
-                    ..Sample::default()
-                };
-                history.add(dfs_common::MetaId(1), 1_800_000_000 + at_s, &sample);
-            }
-            capacity(&history).map(|it| (it.trend_seconds, it.full_in_seconds))
-        };
-        assert_eq!(forecast(5), Some((Some(200), Some(1_600))));
-        assert_eq!(forecast(0), Some((Some(200), None)));
     }
 }

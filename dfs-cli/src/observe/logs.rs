@@ -3,21 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use dfs_admin::observe::sources::{Cursor, Sources};
+use dfs_command::{Code, Format, Outcome, block_on, output};
 use dfs_common::wire::observe::{Answer, Question};
+use dfs_daemon::running::local_mounts;
 use serde_json::Value;
 
-use super::sources::{Cursor, Sources, local_mounts};
-use crate::args::{Format, LogLevel, LogsArgs};
-use crate::failure::{Code, Outcome};
-use crate::logging::line as log_line;
-use crate::output;
-use crate::system::runtime::block_on;
+use crate::args::traces::{Level as LogLevel, LogsArgs};
 
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) fn run(arguments: &LogsArgs) -> Outcome {
     block_on(async {
-        let mut sources = Sources::find(&arguments.show.cluster).await?;
+        let mut sources = Sources::find(&super::local::admin(&arguments.show.cluster)).await?;
         let here: BTreeSet<_> = local_mounts(&arguments.show.cluster)
             .into_iter()
             .map(|(_, label)| label)
@@ -69,6 +67,6 @@ fn print(arguments: &LogsArgs, line: &Value) {
     match arguments.show.output {
         _ if !is_wanted => {}
         Format::Json => output::line(&line.to_string()),
-        Format::Table => output::line(&log_line::readable(line)),
+        Format::Table => output::line(&dfs_daemon::logging::line::readable(line)),
     }
 }

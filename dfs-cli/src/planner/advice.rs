@@ -1,73 +1,12 @@
 //! What protects against each class of failures, and the command that does it here.
 
-use dfs_common::wire::meta::{HEARTBEAT_MS, NODE_LEASE_MS};
-use dfs_planner::{FailureClass, Subject};
-use serde::Serialize;
+use dfs_admin::planner::advice::Advice;
+use dfs_command::Table;
 
-use super::text::{WIDTH, add_row, names};
-use crate::output::Table;
-
-/// How the replicas work together.
-pub(crate) fn rule(failure: FailureClass) -> String {
-    match failure {
-        FailureClass::Byzantine => {
-            "pre-prepare, prepare, commit, reply; the one that lies is voted out and replaced; a new primary within 1 s (dfs: Byzantine mode)"
-                .to_owned()
-        }
-        FailureClass::Crash => format!(
-            "heartbeat every 1 s, timeout 3 s (dfs: {} and {} s); then a backup takes over within 1 s, and a new backup is started",
-            HEARTBEAT_MS as f64 / 1e3,
-            NODE_LEASE_MS as f64 / 1e3
-        ),
-        FailureClass::Omission => {
-            "every message is acknowledged; 3 tries, with timeouts of 1, 2 and 4 s; then the other replica".to_owned()
-        }
-    }
-}
+use crate::planner::text::{WIDTH, add_row, names};
 
 /// Width of the column with the nodes.
 const NODES: usize = 22;
-
-#[derive(Debug, Serialize)]
-pub(crate) struct Advice {
-    failure: FailureClass,
-    nodes: Vec<String>,
-    what: &'static str,
-    command: &'static str,
-}
-
-const fn advice(failure: FailureClass) -> (&'static str, &'static str) {
-    match failure {
-        FailureClass::Byzantine => (
-            "Run 4 replicas, of which 3 must agree. For metadata servers, that is Byzantine mode: dfs meta convert. \
-             False data on a storage node shows by its seals, or when others outvote it. Then take the node out:",
-            "dfs node drain NAME",
-        ),
-        FailureClass::Crash => (
-            "Run 3 replicas, and one more node that can take the place of a dead one:",
-            "dfs node add DIRECTORY ID=HOST:PORT",
-        ),
-        FailureClass::Omission => (
-            "Run 2 replicas, and count only what more than one has acknowledged:",
-            "dfs policy floor --write QUORUM",
-        ),
-    }
-}
-
-/// Advice for the classes that these nodes have, the worst class first.
-pub(crate) fn for_nodes(nodes: &[Subject]) -> Vec<Advice> {
-    let all = FailureClass::ALL.into_iter().map(|failure| {
-        let (what, command) = advice(failure);
-        let of_class = nodes.iter().filter(|node| node.failure == failure);
-        Advice {
-            failure,
-            nodes: of_class.map(|node| node.name.clone()).collect(),
-            what,
-            command,
-        }
-    });
-    all.filter(|advice| !advice.nodes.is_empty()).collect()
-}
 
 pub(crate) fn print(all: &[Advice]) {
     let mut table = Table::new(&["FAILURE", "NODES", "WHAT PROTECTS AGAINST IT"]);
@@ -89,7 +28,8 @@ pub(crate) fn print(all: &[Advice]) {
 mod tests {
     use clap::Parser;
 
-    use super::*;
+    use dfs_admin::planner::advice::advice;
+    use dfs_planner::FailureClass;
 
     #[test]
     fn the_commands_exist() {

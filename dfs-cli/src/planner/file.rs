@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use dfs_client::config_file::explain;
+use dfs_command::{Failure, Outcome};
 use dfs_planner::Topology;
-
-use crate::failure::{Failure, Outcome};
 
 /// Largest topology file. Ten thousand nodes take 2 MiB; the planner refuses that many, and its
 /// message names their number.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use dfs_command::{Table, output};
 use dfs_planner::{Impact, Loss, Part, STORAGE, Stop};
 
 use super::text::{WIDTH, add_row, names};
-use crate::output::{self, Table};
 
 /// Most failures that a table lists; JSON has all.
 const SHOWN: usize = 20;

@@ -1,13 +1,15 @@
 //! `dfs plan`: replicas, scheme and quorum for each class of failures.
 
+use dfs_admin::planner::advice;
+use dfs_admin::planner::check::GoalArgs;
+use dfs_command::{Outcome, Table, output};
 use dfs_planner::{Availability, Deployment, FailureClass};
 use serde::Serialize;
 
-use super::text::{WIDTH, add_row, names, print_wrapped};
-use super::{advice, check, file};
-use crate::args::{GoalArgs, PlanArgs, PlanVerb};
-use crate::failure::Outcome;
-use crate::output::{self, Table};
+use super::text::names;
+use super::{check, file};
+use crate::args::planner::{PlanArgs, PlanVerb};
+use crate::planner::text::{WIDTH, add_row, print_wrapped};
 
 /// What `-o json` prints. The names are an interface.
 #[derive(Debug, Serialize)]
@@ -42,17 +44,11 @@ struct DeploymentView {
 }
 
 pub(crate) fn run(arguments: &PlanArgs) -> Outcome {
-    if let Some(PlanVerb::Check {
-        goal,
-        disk_mttf,
-        refill,
-        show,
-    }) = &arguments.verb
-    {
-        return check::run(goal, *disk_mttf, *refill, show);
+    if let Some(PlanVerb::Check(it)) = &arguments.verb {
+        return check::run(it);
     }
     if let Some(PlanVerb::Demo { data, output }) = &arguments.verb {
-        return crate::dev::demonstrate(data, *output);
+        return dfs_setup::dev::demonstrate(data, *output);
     }
     let subjects = match &arguments.topology {
         Some(path) => file::read(path)?.subjects(),

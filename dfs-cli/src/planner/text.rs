@@ -1,6 +1,6 @@
 //! Fits long cells into a terminal of 100 columns.
 
-use crate::output::{self, Table};
+use dfs_command::{Table, output};
 
 /// Widest line of a table.
 pub(crate) const WIDTH: usize = 100;

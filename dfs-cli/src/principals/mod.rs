@@ -1,10 +1,6 @@
 //! `dfs user`, `dfs service`, `dfs host`, `dfs role` and `dfs group`.
 
-mod credentials;
-mod manage;
-mod roster;
+pub(crate) mod roster;
+pub(crate) mod s3;
 pub(crate) mod token;
-mod view;
-
-pub(crate) use manage::{host, service, user};
-pub(crate) use roster::{group, role};
+pub(crate) mod users;

@@ -2,78 +2,25 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use dfs_common::{ClusterId, TokenInfo, TokenRequest, UserId};
+use dfs_admin::principals::token::TokenView;
+use dfs_admin::{Admin, Empty};
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, Table, block_on, config, files, output};
+use dfs_common::{ClusterId, UserId};
 use dfs_crypto::token::{self, Claims};
-use serde::Serialize;
 
-use crate::args::{ClusterArgs, TokenVerb};
-use crate::failure::{Code, Failure, Outcome};
-use crate::namespace::place::{Place, Use};
-use crate::output::{self, Table};
-use crate::system::runtime::block_on;
-use crate::{config, files};
-
-#[derive(Debug, Serialize)]
-struct View {
-    id: String,
-    /// Who gave it.
-    user: String,
-    holder: String,
-    path: String,
-    permissions: String,
-    until: String,
-    /// The token that it narrows.
-    within: Option<String>,
-}
+use crate::args::access::TokenVerb;
+use crate::calling;
 
 pub(crate) fn run(verb: &TokenVerb) -> Outcome {
     match verb {
-        TokenVerb::Issue {
-            path,
-            permissions,
-            seconds,
-            to,
-            user,
-            within,
-            cluster,
-        } => {
-            let place = Place::of_directory(path)?;
-            let request = TokenRequest {
-                inode: place.inode()?,
-                permissions: *permissions,
-                seconds: *seconds,
-                holder: to.clone(),
-                user: user.clone(),
-            };
-            let within = within.as_deref().map(files::read_text).transpose()?;
-            let issued = block_on(async {
-                let cluster = place.connect(cluster, Use::Grant(*permissions)).await?;
-                let issued = cluster.client.issue_token(request, within.or(cluster.token)).await?;
-                cluster.client.close().await;
-                Outcome::Ok(issued)
-            })?;
-            output::line(&issued);
-            let time = dfs_common::time::readable_seconds(*seconds);
-            output::complain(&format!(
-                "it grants {permissions} in {} for {time}",
-                place.path.display()
-            ));
+        TokenVerb::Issue { wanted, within } => {
+            let mut request = wanted.request.clone();
+            request.narrowed = within.as_deref().map(files::read_text).transpose()?;
+            output::line(&calling::call(&wanted.cluster, Admin::token_issue, &request)?.token);
             Ok(Code::Ok)
         }
-        TokenVerb::List(show) => block_on(async {
-            let client = config::find(&show.cluster)?.connect_admin().await?;
-            let tokens = client.tokens().await?;
-            client.close().await;
-            let views: Vec<_> = tokens.into_iter().map(view).collect();
-            output::print(show.output, &views, || print(&views))
-        }),
-        TokenVerb::Revoke { id, cluster } => block_on(async {
-            let client = config::find(cluster)?.connect_admin().await?;
-            client.revoke_token(*id).await?;
-            client.close().await;
-            output::line(&format!("token {id} is revoked, and its mounts have ended"));
-            Ok(Code::Ok)
-        }),
+        TokenVerb::List(show) => calling::list(show, Admin::token_list, |all| print(all)),
+        TokenVerb::Revoke(it) => it.send(Admin::token_revoke),
         TokenVerb::Inspect { file } => {
             let claims = token::inspect(&files::read_text(file)?).map_err(dfs_common::Error::from)?;
             output::json(&claims)?;
@@ -122,13 +69,8 @@ fn verify(text: &str, keys: &str, cluster: ClusterId) -> Outcome<Claims> {
 fn verify_with_cluster(text: &str, cluster: &ClusterArgs) -> Outcome<Claims> {
     let (known, id) = block_on(keys(cluster))?;
     let claims = verify(text, &known, id)?;
-    let tokens = block_on(async {
-        let client = config::find(cluster)?.connect_admin().await?;
-        let tokens = client.tokens().await?;
-        client.close().await;
-        Outcome::Ok(tokens)
-    })?;
-    if tokens.iter().any(|token| token.id.to_string() == claims.jti) {
+    let tokens = calling::call(cluster, Admin::token_list, &Empty {})?;
+    if tokens.iter().any(|token| token.id == claims.jti) {
         return Ok(claims);
     }
     let asks = config::find(cluster)?.strongest_credentials()?.name();
@@ -143,19 +85,7 @@ fn verify_with_cluster(text: &str, cluster: &ClusterArgs) -> Outcome<Claims> {
     }))
 }
 
-fn view(info: TokenInfo) -> View {
-    View {
-        id: info.id.to_string(),
-        user: info.user.to_string(),
-        holder: info.holder.to_string(),
-        path: info.path,
-        permissions: info.token.permissions.to_string(),
-        until: output::utc(info.token.until),
-        within: info.token.within.map(|id| id.to_string()),
-    }
-}
-
-fn print(views: &[View]) {
+fn print(views: &[TokenView]) {
     if views.is_empty() {
         output::line("no token is valid");
         return;

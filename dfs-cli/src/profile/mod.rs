@@ -6,15 +6,15 @@ mod work;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use dfs_admin::paths::place;
+use dfs_command::system::runtime;
+use dfs_command::{Failure, Outcome, output};
+use dfs_daemon::running;
 use serde::Serialize;
 use work::{Row, Work};
 
-use crate::args::ProfileArgs;
-use crate::failure::{Failure, Outcome};
-use crate::namespace::place;
+use crate::args::observe::ProfileArgs;
 use crate::observe::scrape;
-use crate::output::{self, Table};
-use crate::system::{running, runtime};
 
 /// What `-o json` prints. The names are an interface.
 #[derive(Debug, Serialize)]
@@ -97,18 +97,20 @@ fn print(view: &View) {
         output::line("no program used the mount");
         return;
     }
-    let mut table = Table::new(&["% TIME", "TIME", "OPERATION", "COUNT", "MEAN", "P50", "P99", "ERRORS"]);
-    for row in &view.operations {
-        table.row([
-            format!("{:.1}", row.share_percent),
-            output::duration(1e6 * row.total_seconds),
-            row.operation.clone(),
-            row.count.to_string(),
-            output::duration(row.mean_us),
-            output::duration(row.p50_us),
-            output::duration(row.p99_us),
-            row.errors.to_string(),
-        ]);
-    }
-    table.print();
+    output::table(
+        ["% TIME", "TIME", "OPERATION", "COUNT", "MEAN", "P50", "P99", "ERRORS"],
+        &view.operations,
+        |row| {
+            [
+                format!("{:.1}", row.share_percent),
+                output::duration(1e6 * row.total_seconds),
+                row.operation.clone(),
+                row.count.to_string(),
+                output::duration(row.mean_us),
+                output::duration(row.p50_us),
+                output::duration(row.p99_us),
+                row.errors.to_string(),
+            ]
+        },
+    );
 }

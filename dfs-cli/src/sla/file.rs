@@ -5,11 +5,8 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use dfs_command::{ClusterArgs, Failure, Outcome, config, files};
 use dfs_sla::{Second, Series};
-
-use crate::args::ClusterArgs;
-use crate::failure::{Failure, Outcome};
-use crate::{config, files};
 
 /// The recording has no limit, since it is read line by line.
 const LINE_MAX_BYTES: u64 = 1 << 20;

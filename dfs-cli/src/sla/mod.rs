@@ -4,8 +4,9 @@ mod file;
 mod record;
 mod report;
 
-use crate::args::SlaVerb;
-use crate::failure::Outcome;
+use dfs_command::Outcome;
+
+use crate::args::sla::SlaVerb;
 
 pub(crate) fn run(verb: &SlaVerb) -> Outcome {
     match verb {

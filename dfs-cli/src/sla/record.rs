@@ -10,6 +10,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use dfs_admin::Admin;
+use dfs_admin::observe::sources::{Cursor, Sources};
+use dfs_admin::paths::place;
+use dfs_command::{Code, Outcome, block_on, files, moment, output};
 use dfs_common::NodeName;
 use dfs_common::wire::observe::{BUCKETS_US, Outcomes, Question, Relayed};
 use dfs_sla::{Counts, Second};
@@ -17,13 +21,7 @@ use parking_lot::Mutex;
 use rustix::fs::OFlags;
 use tokio::time::MissedTickBehavior;
 
-use crate::args::RecordArgs;
-use crate::failure::{Code, Outcome};
-use crate::namespace::place;
-use crate::observe::{Cursor, Sources};
-use crate::server::serve;
-use crate::system::runtime::block_on;
-use crate::{files, moment, output};
+use crate::args::sla::RecordArgs;
 
 const PROBE_EVERY: Duration = Duration::from_millis(250);
 const SECOND: Duration = Duration::from_secs(1);
@@ -78,7 +76,7 @@ pub(super) fn run(arguments: &RecordArgs) -> Outcome {
         .append(true)
         .open(&path)
         .with_context(named)?;
-    crate::system::lock::take(&file).with_context(|| format!("another dfs sla record writes to {}", named()))?;
+    dfs_command::system::lock::take(&file).with_context(|| format!("another dfs sla record writes to {}", named()))?;
     // The last run may have ended within a line.
     file.write_all(b"\n").with_context(named)?;
     let file = Mutex::new(file);
@@ -87,7 +85,10 @@ pub(super) fn run(arguments: &RecordArgs) -> Outcome {
         Ok(file.lock().write_all(line.as_bytes()).with_context(named)?)
     };
     block_on(async {
-        let (stop, sources) = (serve::on_signal()?, Sources::of_cluster(&arguments.cluster).await?);
+        let (stop, sources) = (
+            dfs_command::system::signals::on_signal()?,
+            Sources::of_cluster(&Admin::for_command(&arguments.cluster)).await?,
+        );
         output::line(&format!("recording to {}; for the figures: dfs sla report", named()));
         let (probes, clock) = (
             Arc::new(Probes::default()),

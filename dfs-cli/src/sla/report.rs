@@ -3,14 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dfs_command::{ClusterArgs, Code, Failure, Outcome, block_on, config, moment, output};
 use dfs_common::{HealthChange, HealthCode, HealthEvent, Timestamp};
 use dfs_sla::{Availability, Failures, Latency, Objectives, Report, Row, Second, Status};
 use serde::Serialize;
 
-use crate::args::{ClusterArgs, SlaArgs};
-use crate::failure::{Code, Failure, Outcome};
-use crate::system::runtime::block_on;
-use crate::{config, moment, output};
+use crate::args::sla::SlaArgs;
 
 /// Programs find these in the JSON of every release, also if nobody has used them in the period.
 const ALWAYS_LISTED: [&str; 10] = [

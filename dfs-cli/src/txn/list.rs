@@ -2,14 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dfs_command::{Outcome, ShowArgs, Table, block_on, config, output};
 use dfs_common::wire::transaction::LockName;
 use serde::Serialize;
-
-use crate::args::ShowArgs;
-use crate::config;
-use crate::failure::Outcome;
-use crate::output::{self, Table};
-use crate::system::runtime::block_on;
 
 /// Locks of one transaction in a table. JSON has all.
 const SHOWN: usize = 3;
@@ -30,7 +25,7 @@ pub(super) fn run(show: &ShowArgs) -> Outcome {
     let (all, paths) = block_on(async {
         let loaded = config::find(&show.cluster)?;
         if dfs_common::UserId::of(loaded.strongest_credentials()?.name()).is_some() {
-            return Err(crate::failure::Failure::new(
+            return Err(dfs_command::failure::Failure::new(
                 "only hosts and administrators may list transactions",
             ));
         }

@@ -8,8 +8,9 @@ mod moves;
 mod overlay;
 mod run;
 
-use crate::args::TxnVerb;
-use crate::failure::Outcome;
+use dfs_command::Outcome;
+
+use crate::args::txn::TxnVerb;
 
 pub(crate) fn run(verb: &TxnVerb) -> Outcome {
     match verb {

@@ -10,8 +10,11 @@ use std::process::{Command, ExitStatus};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
+use dfs_admin::{Place, Use};
 use dfs_client::Client;
 use dfs_client::fs::{FileSystem, Transaction};
+use dfs_command::system::process::{self, Process};
+use dfs_command::{Code, Failure, Outcome, block_on, output};
 use dfs_common::{InodeId, UserId};
 use rustix::process::Signal;
 use tokio_util::sync::CancellationToken;
@@ -19,12 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::changes::{Author, Changes};
 use super::input::Input;
 use super::overlay::{self, Overlay};
-use crate::args::TxnRunArgs;
-use crate::failure::{Code, Failure, Outcome};
-use crate::namespace::place::{Place, Use};
-use crate::system::process::{self, Process};
-use crate::system::runtime::block_on;
-use crate::{mounting, output};
+use crate::args::txn::TxnRunArgs;
 
 /// The kernel's times of files lag behind its clock.
 const CLOCK_TICK: Duration = Duration::from_millis(20);
@@ -53,7 +51,7 @@ pub(super) fn run(arguments: &TxnRunArgs) -> Outcome {
         cluster.client.close().await;
         Ok((cluster.loaded, cluster.token))
     })?;
-    let mut options = mounting::client_options(&loaded, "dfs txn run")?;
+    let mut options = dfs_command::client_options::client_options(&loaded, "dfs txn run")?;
     options.token = token;
     let is_root = rustix::process::geteuid().is_root() && UserId::of(loaded.credentials()?.name()).is_none();
     let program = Path::new(arguments.command.first().context("no command")?);
@@ -74,7 +72,7 @@ pub(super) fn run(arguments: &TxnRunArgs) -> Outcome {
     overlay::enter_namespace()?;
     let status = block_on(async {
         let dfs = FileSystem::from(Client::connect(options).await?);
-        let stop = crate::server::serve::on_signal()?;
+        let stop = dfs_command::system::signals::on_signal()?;
         let status = job.until_committed(&dfs, &input, &stop).await;
         let _ = dfs.close().await;
         status

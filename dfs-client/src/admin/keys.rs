@@ -131,6 +131,14 @@ impl AdminClient {
     }
 
     #[doc(hidden)]
+    pub async fn delegate(&self, wanted: dfs_common::wire::members::Delegation) -> Result<String> {
+        match self.ask_key_service(&KeyRequest::Delegate(wanted)).await? {
+            KeyResponse::Certificate(certificate) => Ok(certificate),
+            _ => Err(mismatch("key server")),
+        }
+    }
+
+    #[doc(hidden)]
     pub async fn join_tokens(&self) -> Result<Vec<dfs_common::wire::machines::JoinToken>> {
         match self.ask_key_service(&KeyRequest::JoinTokens).await? {
             KeyResponse::JoinTokens(all) => Ok(all),

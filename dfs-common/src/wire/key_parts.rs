@@ -16,7 +16,7 @@ pub struct Envelope {
 }
 
 /// What protects the master key on one key server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum WrapperKind {
     File,

@@ -119,6 +119,8 @@ pub enum KeyRequest {
     S3Secret(TokenId),
     /// The join tokens that can still be used. From protocol 37 on.
     JoinTokens,
+    /// A short certificate with which an administrator acts for a member. From protocol 37 on.
+    Delegate(super::members::Delegation),
 }
 
 /// A change that an administrator asks the key service for.
@@ -254,7 +256,7 @@ pub struct Destruction {
 }
 
 /// How far the leader is with the retiring versions of a volume.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Progress {
     pub files: u64,
     /// Files whose keys did not open.

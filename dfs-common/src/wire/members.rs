@@ -159,3 +159,12 @@ pub enum MemberEvent {
     /// Says how many machines, and whose place they take.
     InviteMachines(String),
 }
+
+/// Whom the HTTP API or the console wants to act for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delegation {
+    pub name: NodeName,
+    /// That of the member's own certificate, so that both are revoked together.
+    pub issue: CertificateIssue,
+    pub key: MemberKey,
+}

@@ -204,7 +204,7 @@ pub struct Activity {
     pub inode: Option<InodeId>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Tally {
     pub count: u64,
     pub errors: u64,

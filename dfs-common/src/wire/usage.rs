@@ -14,7 +14,7 @@ pub struct Unread {
     pub slot: u64,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct TreeUsage {
     /// The lengths of regular files, as quotas count them.
     pub bytes: u64,

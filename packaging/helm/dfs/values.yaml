@@ -81,7 +81,7 @@ cluster:
 # A pod with the administrator's credentials, for `kubectl exec`.
 admin:
   enabled: true
-  # Mounts the cluster on /mnt, for commands that take a path. The pod is then privileged.
+  # Mounts the cluster on /mnt; paths such as dfs:/data need none. The pod is then privileged.
   mount: false
   # Empty: RELEASE-host and RELEASE-admin. The same goes for the other parts.
   hostSecret: ""

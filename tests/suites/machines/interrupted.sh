@@ -31,3 +31,8 @@ off 1 2 3
 up 1 2 3
 for n in 1 2 3; do on $n dfs machine start; done
 soon is_spread 1
+
+# A server that an interrupted command has told to stop does not count as running.
+on 2 'pid=$(cat /var/lib/dfs/storage-*.pid); kill -STOP $pid; timeout -s KILL 1 dfs machine stop || true
+    (sleep 2; kill -CONT $pid) & dfs machine start; wait; [ $(cat /var/lib/dfs/storage-*.pid) != $pid ]'
+soon is_spread 1

@@ -58,6 +58,8 @@ def fill_and_break():
     dfs(f"quota set {MOUNT}/research --user ben --bytes 5G")
     dfs(f"acl set {MOUNT}/research role:engineer=read")
     dfs(f"snapshot create {MOUNT}/research --name before-import")
+    dfs(f"volume create dfs:/{'a-department-with-a-long-name/' * 4}results --bytes 1G")
+    dfs(f"snapshot create dfs:/{'a-department-with-a-long-name/' * 4}results")
     dfs("resync pause")
     dev("kill storage-3")
     for number in range(60):
@@ -82,7 +84,7 @@ if "browser" in sys.argv:
     fill_and_break()
     with open("package/axe.min.js") as file:
         axe = file.read()
-    for width, scheme in [(1920, "light"), (360, "dark"), (1920, "dark"), (360, "light")]:
+    for width, scheme in [(1920, "light"), (360, "dark"), (1920, "dark"), (360, "light"), (1280, "light")]:
         size = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False}
         browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
         feature = {"name": "prefers-color-scheme", "value": scheme}
@@ -93,7 +95,9 @@ if "browser" in sys.argv:
             found = browser.execute_async_script(axe + ";axe.run().then(it => arguments[0](it.violations))")
             assert not found, (page, width, scheme, found)
             assert browser.execute_script("return document.documentElement.scrollWidth") <= width, page
-    print(f"axe-core: no finding on {len(PAGES)} pages, at two widths, light and dark")
+            cut = "return [...document.querySelectorAll('.wide')].some(it => it.scrollWidth > it.clientWidth)"
+            assert width < 1280 or not browser.execute_script(cut), (page, width)
+    print(f"axe-core: no finding on {len(PAGES)} pages, at three widths, light and dark")
 
     browser.get(f"{BASE}/nodes")
     wanted = command + " --end"

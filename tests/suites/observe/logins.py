@@ -17,7 +17,7 @@ for name, role in [("olga", "ops"), ("vera", "watch"), ("ulla", "other")]:
     dfs(f"role add {role}")
     dfs(f"user add {name} --role {role}")
     subprocess.run([DFS, "user", "passphrase", name], input=f"the passphrase of {name}", text=True, check=True)
-options = "--listen 127.0.0.1:0 --tls-cert chain --tls-key key --operators ops --viewers watch"
+options = "--listen 127.0.0.1:0 --tls-cert chain --tls-key key --operators ops --viewers watch --repositories safe"
 console = start(DFS, "console", *options.split(), stdout=subprocess.PIPE)
 BASE = console.stdout.readline().split()[-1].split("/?")[0]
 
@@ -56,6 +56,19 @@ assert "hyphen" in olga.press("users", "Add a user", name="--help")
 assert "Done" in olga.press("snapshots", "Take a snapshot", path=NAME, name="first")
 assert [it["volume_path"] for it in ask("snapshot list")["snapshots"]] == [NAME]
 
+assert "snapshot" in dfs("audit search --user olga")
+repository = {"to": os.path.abspath("safe"), "passphrase": "never to be shown"}
+for label in ("Make a repository", "Back up"):
+    notice = olga.press("backups", label, path=NAME, **repository)
+    assert "Done" in notice and "never to be" not in notice, notice
+machine = ask("machine list")[0]["name"]
+assert "token: dfs1." in olga.press("nodes", "Add machines", count="2")
+assert "Done" in olga.press("nodes", "Maintain machine", name=machine)
+assert ask("machine list")[0]["duties"] == ["maintenance"]
+assert "Done" in olga.press("nodes", "Machine is back", name=machine)
+assert "fewer than three" in olga.press("nodes", "Drain machine", name=machine)
+assert "several servers" in olga.press("nodes", "Replace", name=machine)
+
 for page in ("volumes", "users", "nodes", "access?path=/"):
     assert 'name="command"' not in vera.fetch(page)[1]
     assert vera.fetch(page, token=olga.token, command="user disable ulla")[0] == 403
@@ -79,4 +92,4 @@ until("the end of a log-in", lambda: vera.fetch("overview")[0] == 401)
 assert ulla.fetch("logout", now="yes")[0] == ulla.fetch("access")[0] == 401
 until("the history", lambda: ask("history")["levels"][0]["requests"] > 0)
 console.terminate()
-until("the console's mounts end", lambda: len(ask("session list")) == 1)
+until("the console's sessions end", lambda: len(ask("session list")) == 1)

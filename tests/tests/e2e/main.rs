@@ -18,6 +18,7 @@
 mod acknowledged;
 mod acls;
 mod administration;
+mod api;
 mod appends;
 mod attacks;
 mod audit;

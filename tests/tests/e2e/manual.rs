@@ -72,9 +72,17 @@ fn script(commands: &[String]) -> String {
 
 /// Each page continues with the cluster that the pages before it have left.
 fn follow(pages: &[&str], at_least: usize) {
+    follow_after(&[], pages, at_least);
+}
+
+fn follow_after(first: &[&str], pages: &[&str], at_least: usize) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let texts = pages.iter().map(|page| fs::read_to_string(root.join(page)).unwrap());
-    let commands: Vec<String> = texts.flat_map(|text| commands(&text)).collect();
+    let commands: Vec<String> = first
+        .iter()
+        .map(ToString::to_string)
+        .chain(texts.flat_map(|text| commands(&text)))
+        .collect();
     assert!(commands.len() >= at_least, "{commands:#?}");
     let scratch = Scratch::default();
     fs::write(scratch.path().join("script"), script(&commands)).unwrap();
@@ -127,4 +135,10 @@ fn the_gate_is_the_second_command_of_the_readme() {
     let second = &commands(include_str!("../../../README.md"))[1];
     let gate = include_str!("../../../.ci/run").lines().last().unwrap();
     assert_eq!(gate, format!("exec {second}"));
+}
+
+#[test]
+fn the_commands_of_the_api_work_without_a_mount() {
+    let first = ["dfs dev up /mnt --storage 4", "dfs umount /mnt"];
+    follow_after(&first, &["docs/guides/api.md"], 16);
 }

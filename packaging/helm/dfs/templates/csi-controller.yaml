@@ -23,7 +23,7 @@ spec:
       containers:
         - name: dfs
           {{- include "dfs.image" $ | nindent 10 }}
-          {{- include "dfs.privileged" $ | nindent 10 }}
+          {{- include "dfs.confined" $ | nindent 10 }}
           command: [dfs, csi, controller]
           args:
             - --endpoint=unix:///csi/csi.sock

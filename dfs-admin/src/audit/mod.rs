@@ -1,0 +1,6 @@
+//! The audit trail.
+
+pub mod paths;
+pub mod settings;
+pub mod show;
+pub mod signed;

@@ -1,0 +1,5 @@
+//! The key service.
+
+pub mod retire;
+pub mod show;
+pub mod snapshot;

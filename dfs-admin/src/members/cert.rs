@@ -1,0 +1,59 @@
+//! Revokes certificates.
+
+use clap::Args;
+use dfs_client::AdminClient;
+use dfs_command::{ClusterFile, Failure, Outcome};
+use dfs_common::{NodeName, PrincipalName, Role, UserId};
+
+use crate::admin::Admin;
+use crate::messages::Receipt;
+use crate::report;
+
+#[derive(Debug, Args)]
+pub struct CertRevocation {
+    /// A user, or a name such as client-2, admin-2 or storage-4
+    pub name: String,
+}
+
+pub(crate) async fn revoke(admin: &Admin, CertRevocation { name: text }: &CertRevocation) -> Outcome<Receipt> {
+    let loaded = admin.loaded()?;
+    let client = admin.client().await?;
+    let name = match (text.parse::<NodeName>(), text.parse::<PrincipalName>()) {
+        (Ok(name), _) => name,
+        (_, Ok(user)) => crate::names::find_user(&client.principals().await?, &user)?.id.into(),
+        _ => {
+            return Err(Failure::usage(format!(
+                "{text:?} is neither a user nor a name such as client-2"
+            )));
+        }
+    };
+    client.revoke(name).await.map_err(Failure::plain)?;
+    report::step(&format!(
+        "The certificates of {text} are revoked, and their mounts have ended."
+    ));
+    if UserId::of(name).is_some() && !loaded.config.keys.is_empty() {
+        report::step(&format!(
+            "The user can still log in; to end that: dfs user disable {text}"
+        ));
+    }
+    rotate_held(loaded, &client, name).await?;
+    Ok(Receipt::default())
+}
+
+/// Makes the keys useless that a member may have kept.
+pub(crate) async fn rotate_held(loaded: &ClusterFile, client: &AdminClient, name: NodeName) -> Outcome<()> {
+    if loaded.config.keys.is_empty() || name.role == Role::Storage {
+        return Ok(());
+    }
+    let volumes = client.rotate_held(name).await.map_err(|error| {
+        Failure::plain(error.context("the keys that it has had are not rotated; repeat the command"))
+    })?;
+    if !volumes.is_empty() {
+        let volumes: Vec<_> = volumes.iter().map(ToString::to_string).collect();
+        report::step(&format!(
+            "The keys of volume {} rotate; see: dfs keys list",
+            volumes.join(", ")
+        ));
+    }
+    Ok(())
+}

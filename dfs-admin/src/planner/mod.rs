@@ -1,0 +1,5 @@
+//! What could bring the cluster down. The figures come from `dfs-planner`.
+
+pub mod advice;
+pub mod check;
+pub mod risk;

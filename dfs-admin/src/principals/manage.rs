@@ -1,0 +1,248 @@
+//! Adds, changes and removes users, services and mapped hosts.
+
+use std::fmt::Debug;
+
+use clap::Args;
+use dfs_command::{Failure, Outcome};
+use dfs_common::id_map::UNMAPPED;
+use dfs_common::wire::members::LoginChange;
+use dfs_common::{
+    HostMap, IdMap, IdRange, Principal, PrincipalChange, PrincipalKind, PrincipalName, Principals, Role, Standing, User,
+};
+
+use super::view;
+use crate::admin::Admin;
+use crate::members::cert;
+use crate::members::tokens::{JoinTokenArgs, invite};
+use crate::messages::{NewToken, Receipt};
+use crate::names::{NameOrId, gid_of};
+use crate::principals::view::{NameRequest, PrincipalView};
+use crate::report;
+
+/// The first uid that a user gets without `--uid`. Local users have lower ones.
+const FIRST_UID: u32 = 100_000;
+
+#[derive(Clone, Debug, Args)]
+pub struct UserArgs {
+    /// A role, such as engineer; may be given several times, or without a name for none. A role has
+    /// the permissions that access lists grant it; admin has all
+    #[arg(long = "role", value_name = "NAME", num_args = 0..=1)]
+    pub roles: Option<Vec<PrincipalName>>,
+    /// Owner of what it makes [default: the next free number from 100000 on]
+    #[arg(long)]
+    pub uid: Option<u32>,
+    /// Group of what it makes, by name or number [default: the uid]
+    #[arg(long, value_name = "GROUP")]
+    pub gid: Option<NameOrId>,
+    /// Another group; may be given several times, or without a name for none
+    #[arg(long = "group", value_name = "GROUP", num_args = 0..=1)]
+    pub groups: Option<Vec<NameOrId>>,
+}
+
+#[derive(Debug, Default, Args)]
+pub struct MapArgs {
+    /// The local uids that it speaks for, and the first of them in the cluster, such as
+    /// 1000-1999:201000 or 1000-1999. All others act as the host itself, and so does root unless 0
+    /// is among them
+    #[arg(long, value_name = "RANGES", value_delimiter = ',')]
+    pub uids: Option<Vec<IdRange>>,
+    /// The same for gids [default for a new host: like --uids]
+    #[arg(long, value_name = "RANGES", value_delimiter = ',')]
+    pub gids: Option<Vec<IdRange>>,
+}
+
+#[derive(Debug, Args)]
+pub struct PrincipalToken {
+    pub name: PrincipalName,
+    #[command(flatten)]
+    pub token: JoinTokenArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct PrincipalRequest {
+    /// Lower-case letters, digits and -_., or an e-mail address
+    pub name: PrincipalName,
+    #[command(flatten)]
+    pub is: UserArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct HostRequest {
+    #[command(flatten)]
+    pub principal: PrincipalRequest,
+    #[command(flatten)]
+    pub map: MapArgs,
+}
+
+pub(crate) async fn add_host(admin: &Admin, request: &HostRequest) -> Outcome<PrincipalView> {
+    add(admin, &request.principal, new_host(&request.map)?).await
+}
+
+pub(crate) async fn set_host(admin: &Admin, HostRequest { principal, map }: &HostRequest) -> Outcome<Receipt> {
+    let map = Some(map).filter(|map| map.uids.is_some() || map.gids.is_some());
+    set(admin, principal, "host", map).await
+}
+
+pub(crate) async fn set(
+    admin: &Admin,
+    request: &PrincipalRequest,
+    noun: &str,
+    map: Option<&MapArgs>,
+) -> Outcome<Receipt> {
+    let done = match map {
+        Some(_) => "is changed. Its mounts are held to the new map at once; mount again to use it",
+        None => "is changed; its mounts notice at once",
+    };
+    change(admin, (noun, &request.name), done, &|known, mut it| {
+        apply(known, &mut it.user, &request.is)?;
+        if let (PrincipalKind::Host(old), Some(new)) = (&mut it.kind, map) {
+            old.uids = new.uids.clone().map_or_else(|| old.uids.clone(), IdMap);
+            old.gids = new.gids.clone().map_or_else(|| old.gids.clone(), IdMap);
+        }
+        Ok(PrincipalChange::Set(it.id, it.user, it.kind))
+    })
+    .await
+}
+
+pub(crate) async fn set_standing(
+    admin: &Admin,
+    request: &NameRequest,
+    noun: &str,
+    standing: Standing,
+) -> Outcome<Receipt> {
+    let done = match standing {
+        Standing::Enabled => "may mount again",
+        Standing::Disabled => "is disabled, and its mounts have ended",
+        Standing::Removed => "is removed, and its mounts have ended; its files stay",
+    };
+    let disabled = standing == Standing::Disabled;
+    change(admin, (noun, &request.name), done, &|_, it| match standing {
+        Standing::Removed => Ok(PrincipalChange::Remove(it.id, it.user.name)),
+        _ => Ok(PrincipalChange::Set(it.id, User { disabled, ..it.user }, it.kind)),
+    })
+    .await
+}
+
+pub(crate) async fn token(admin: &Admin, request: &PrincipalToken, noun: &str) -> Outcome<NewToken> {
+    let id = view::find(&admin.client().await?.principals().await?, noun, &request.name)?.id;
+    invite(admin, (Role::Client, Some(id.0), None), &request.token).await
+}
+
+fn new_host(map: &MapArgs) -> Outcome<PrincipalKind> {
+    let missing = || Failure::usage("name the uids that the host speaks for, such as --uids 1000-1999:201000");
+    let uids = map.uids.clone().ok_or_else(missing)?;
+    Ok(PrincipalKind::Host(HostMap {
+        gids: IdMap(map.gids.clone().unwrap_or_else(|| uids.clone())),
+        uids: IdMap(uids),
+    }))
+}
+
+fn apply(known: &Principals, user: &mut User, is: &UserArgs) -> Outcome<()> {
+    if let Some(roles) = &is.roles {
+        user.roles = roles.iter().cloned().collect();
+    }
+    user.uid = is.uid.unwrap_or(user.uid);
+    if let Some(gid) = &is.gid {
+        user.gid = gid_of(known, gid)?;
+    }
+    if let Some(groups) = &is.groups {
+        user.groups = groups
+            .iter()
+            .map(|group| gid_of(known, group))
+            .collect::<Outcome<_>>()?;
+    }
+    Ok(())
+}
+
+/// The first number from `first` on that is nobody's uid or gid, and for which no host speaks.
+pub(crate) fn free_id(known: &Principals, new: Option<&HostMap>, first: u32) -> Outcome<u32> {
+    let maps: Vec<&HostMap> = known.all.iter().filter_map(|it| it.kind.map()).chain(new).collect();
+    let users = known.all.iter().map(|it| &it.user);
+    let of_users = users.flat_map(|user| [user.uid, user.gid].into_iter().chain(user.groups.iter().copied()));
+    let taken: std::collections::BTreeSet<u32> =
+        of_users.chain(known.roster.groups.values().map(|it| it.gid)).collect();
+    let is_free =
+        |id: &u32| !taken.contains(id) && !maps.iter().any(|map| map.uids.covers(*id) || map.gids.covers(*id));
+    let found = (first..UNMAPPED).take(10_000_000).find(is_free);
+    found.ok_or_else(|| Failure::usage("no free number is near; name one with --uid or --gid"))
+}
+
+pub(crate) async fn add(
+    admin: &Admin,
+    PrincipalRequest { name, is }: &PrincipalRequest,
+    kind: PrincipalKind,
+) -> Outcome<PrincipalView> {
+    let client = admin.client().await?;
+    let known = client.principals().await?;
+    // Lower free ones may have belonged to users who own files.
+    let last = known
+        .all
+        .iter()
+        .map(|it| it.user.uid)
+        .filter(|&uid| uid < 1 << 31)
+        .max();
+    let first = last.unwrap_or(0).max(FIRST_UID);
+    let uid = is.uid.map_or_else(|| free_id(&known, kind.map(), first), Ok)?;
+    let mut user = User {
+        name: name.clone(),
+        roles: [].into(),
+        uid,
+        gid: uid,
+        groups: Vec::new(),
+        disabled: false,
+    };
+    apply(&known, &mut user, is)?;
+    let added = client
+        .change_principals(PrincipalChange::Add(user.clone(), kind.clone()))
+        .await;
+    let id = added
+        .map_err(Failure::plain)?
+        .ok_or_else(|| Failure::new(format!("{name} has got no number")))?;
+    let standing = Standing::Enabled;
+    Ok(view::view(
+        &known,
+        &Principal {
+            id,
+            user,
+            kind,
+            standing,
+        },
+    ))
+}
+
+async fn change(
+    admin: &Admin,
+    (noun, name): (&str, &PrincipalName),
+    done: &str,
+    how: &dyn Fn(&Principals, Principal) -> Outcome<PrincipalChange>,
+) -> Outcome<Receipt> {
+    let loaded = admin.loaded()?;
+    let client = admin.client().await?;
+    let known = client.principals().await?;
+    // A removal can be repeated, in case the key service did not answer.
+    let all = known.all.iter();
+    let removed = all
+        .filter(|it| it.user.name == *name)
+        .find(|it| it.standing == dfs_common::Standing::Removed);
+    let principal = removed.map_or_else(|| view::find(&known, noun, name), Ok)?;
+    let change = how(&known, principal.clone())?;
+    let is_removal = matches!(change, PrincipalChange::Remove(..));
+    let is_out = is_removal || matches!(&change, PrincipalChange::Set(_, user, _) if user.disabled);
+    if !(is_removal && removed.is_some()) {
+        client.change_principals(change).await.map_err(Failure::plain)?;
+    }
+    report::step(&format!("{name} {done}"));
+    if is_out {
+        cert::rotate_held(loaded, &client, principal.id.into()).await?;
+    }
+    if is_removal && principal.kind == PrincipalKind::Person && !loaded.config.keys.is_empty() {
+        // Another user may need the subject.
+        for change in [LoginChange::Subject(None), LoginChange::Passphrase(None)] {
+            client
+                .set_login(principal.id, name.clone(), change)
+                .await
+                .map_err(Failure::plain)?;
+        }
+    }
+    Ok(Receipt::default())
+}

@@ -1,0 +1,66 @@
+//! `dfs user passphrase`, `subject` and `provider`: the ways in which users log in.
+
+use dfs_admin::Admin;
+use dfs_admin::members::login::PassphraseRequest;
+use dfs_command::prompt::read_passphrase;
+use dfs_command::{Code, Failure, Outcome, block_on, config, files, output};
+use dfs_common::wire::members::{Confidential, Provider, ProviderOptions};
+
+use crate::args::members::LoginVerb;
+use crate::calling;
+
+pub(crate) fn set(verb: &LoginVerb) -> Outcome {
+    match verb {
+        LoginVerb::Passphrase { name, remove, cluster } => {
+            let read = || read_passphrase(&format!("New passphrase of {name}: "));
+            let passphrase = (!remove).then(read).transpose()?;
+            let (name, remove) = (name.clone(), *remove);
+            calling::send(
+                cluster,
+                Admin::user_passphrase,
+                &PassphraseRequest {
+                    name,
+                    passphrase,
+                    remove,
+                },
+            )
+        }
+        LoginVerb::Subject(it) => it.send(Admin::user_subject),
+        LoginVerb::Provider {
+            issuer,
+            client_id,
+            client_secret,
+            proxy,
+            ca,
+            cluster,
+            ..
+        } => block_on(async {
+            let authorities = ca.as_deref().map(files::read_text).transpose()?;
+            let client_secret = client_secret
+                .as_deref()
+                .map(files::read_text)
+                .transpose()?
+                .map(Confidential);
+            let options = ProviderOptions {
+                client_secret,
+                proxy: proxy.clone().map(Confidential),
+            };
+            let provider = issuer.clone().map(|issuer| Provider {
+                issuer,
+                client_id: client_id.clone(),
+                authorities,
+            });
+            let client = config::find(cluster)?.connect_admin().await?;
+            client
+                .set_provider_with(provider, options)
+                .await
+                .map_err(Failure::plain)?;
+            client.close().await;
+            output::line(match issuer {
+                Some(_) => "The provider answers. Next, for each user: dfs user subject NAME SUBJECT",
+                None => "Nobody can log in at a provider any more.",
+            });
+            Ok(Code::Ok)
+        }),
+    }
+}

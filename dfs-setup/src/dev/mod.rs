@@ -1,0 +1,115 @@
+//! `dfs dev`: runs a whole cluster on this machine, with the same processes as a real one.
+//!
+//! ```text
+//! DIR/cluster.toml, credentials/, ca/, nodes/   as `dfs init` writes them
+//! DIR/dev.toml                                  the mount point, and where metrics are exported
+//! DIR/metrics.json                              the latter for Prometheus
+//! DIR/log/NAME.log                              the log of each process
+//! DIR/run/NAME.pid                              its pid and start time, which identify it
+//! ```
+
+pub(crate) mod demo;
+pub(crate) mod down;
+pub(crate) mod layout;
+pub mod ports;
+pub(crate) mod targets;
+pub(crate) mod twin;
+pub(crate) mod up;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use dfs_command::files::CLUSTER_FILE;
+use dfs_command::{Code, Failure, Outcome, known, output};
+use dfs_fuse::IfInUse;
+use rustix::process::Signal;
+
+use self::layout::{DevCluster, MOUNT};
+use crate::args::dev::{DataArgs, DevVerb};
+
+/// How long the kernel may take to remove a killed process.
+const KILL_BOUND: Duration = Duration::from_secs(5);
+
+pub fn run(verb: &DevVerb) -> Outcome {
+    match verb {
+        DevVerb::Up {
+            mount_point,
+            data,
+            meta,
+            storage,
+            keys,
+            gateway,
+            byzantine,
+        } => {
+            let (meta, storage, keys) = (*meta, *storage, *keys);
+            up::run(
+                mount_point,
+                data.clone(),
+                up::Counts {
+                    meta,
+                    storage,
+                    keys,
+                    has_gateway: *gateway,
+                    is_byzantine: *byzantine,
+                },
+            )
+        }
+        DevVerb::Ps { data, output: format } => {
+            let rows = find(data)?.processes();
+            output::print(*format, &rows, || layout::print_processes(&rows))
+        }
+        DevVerb::Kill { name, data } => kill(&find(data)?, name),
+        DevVerb::Start { name, data } => up::start_one(&find(data)?, name),
+        DevVerb::Down { force, data } => down::run(&find(data)?, (*force).into()),
+    }
+}
+
+pub fn demonstrate(data: &DataArgs, format: dfs_command::args::Format) -> Outcome {
+    demo::run(&find(data)?, format)
+}
+
+/// Finds the development cluster that the arguments select.
+fn find(arguments: &DataArgs) -> Outcome<DevCluster> {
+    let candidates: Vec<PathBuf> = match &arguments.data {
+        Some(directory) => vec![std::path::absolute(directory)?],
+        None => known::directories(),
+    };
+    let found = candidates
+        .iter()
+        .find(|directory| directory.join(CLUSTER_FILE).exists());
+    match found {
+        Some(directory) => DevCluster::open(directory),
+        None => Err(Failure::new(format!(
+            "no development cluster in {}; start one: dfs dev up MOUNTPOINT",
+            candidates
+                .iter()
+                .map(|directory| directory.display().to_string())
+                .collect::<Vec<_>>()
+                .join(" or ")
+        ))),
+    }
+}
+
+fn kill(cluster: &DevCluster, name: &str) -> Outcome {
+    cluster.check_name(name)?;
+    let Some(process) = cluster.process(name).filter(|process| process.is_alive()) else {
+        return Err(Failure::new(format!("{name} is not running; see: dfs dev ps")));
+    };
+    if !process.signal(Signal::KILL) {
+        return Err(Failure::new(format!(
+            "{name} (pid {}) could not be killed",
+            process.pid
+        )));
+    }
+    if !process.wait_gone(KILL_BOUND) {
+        return Err(Failure::new(format!(
+            "{name} (pid {}) is still there after SIGKILL",
+            process.pid
+        )));
+    }
+    if name == MOUNT && cluster.is_mounted()? {
+        // Detach the dead mount that the process leaves behind.
+        dfs_fuse::unmount(&cluster.mount_point()?, IfInUse::Detach)?;
+    }
+    Ok(Code::Ok)
+}
