@@ -92,7 +92,7 @@ pub fn or_dash(items: &[String]) -> String {
     }
 }
 
-/// The state, marked so that [`line`] colours it.
+/// The state, marked so that [`line()`] colours it.
 pub fn coloured(state: &str) -> String {
     if is_colourful() {
         format!("{COLOUR_MARK}{state}{COLOUR_MARK}")
@@ -162,7 +162,7 @@ impl Table {
     }
 }
 
-/// The number of characters that [`line`] shows.
+/// The number of characters that [`line()`] shows.
 fn visible_width(cell: &str) -> usize {
     cell.split(COLOUR_MARK).map(|part| escaped(part).chars().count()).sum()
 }
