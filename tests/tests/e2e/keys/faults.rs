@@ -57,6 +57,11 @@ fn a_key_server_with_an_old_or_empty_disk_catches_up() {
             super::servers(status).all(|it| it["generation"] == generation && it["problem"].is_null())
         });
     }
+    // A server with an empty disk has the keys a moment before it may vote.
+    super::status_when(&cluster, |_| {
+        let log = fs::read_to_string(cluster.data.join("log/keys-2.log")).unwrap();
+        log.rfind("dfs_consensus::joining") > log.rfind("dfs_keys::server")
+    });
     // Only the two that have caught up are left.
     cluster.kill_together(&SERVERS, || {});
     cluster.start("keys-1");
