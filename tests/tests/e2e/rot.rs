@@ -477,9 +477,11 @@ fn structures_of_a_stopped_metadata_server() {
     let names = || fs::read_dir(&cluster.mount).unwrap().count();
     let all = names();
     // Damage the middle of the written data, where an entry is, and not the end, which a crash may
-    // tear.
+    // tear. Zeros may be the padding between two records, which nothing reads.
     let kinds: [DamageSite; 4] = [
-        ("log", "raft", ".seg", |bytes| vec![written(bytes) / 2]),
+        ("log", "raft", ".seg", |bytes| {
+            vec![written(&bytes[..written(bytes) / 2])]
+        }),
         ("vote", "raft", "vote", |_| vec![45]),
         ("snapshot", "raft/snapshots", ".snap", |bytes| vec![bytes.len() / 2]),
         // Most bytes of the database are superseded, and damage there harms nothing.
