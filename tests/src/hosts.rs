@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::process::{Finished, dfs_binary, run, shell};
+use crate::process::{Finished, dfs_binary, run, shell, step};
 
 /// One rule set per host for all network faults, so that a single command undoes them.
 const TABLE: &str = "dfsfault";
@@ -29,12 +29,7 @@ impl Hosts {
         for number in 1..=count {
             let name = format!("{}n{number}", hosts.tag);
             hosts.names.push(name.clone());
-            shell(&format!(
-                "ip netns add {name} && ip link add eth0 netns {name} type veth peer name p{number} netns {bridge} \
-                 && ip -n {bridge} link set p{number} master br0 up && ip -n {name} addr add {}/24 dev eth0 \
-                 && ip -n {name} link set eth0 up && ip -n {name} link set lo up",
-                address(number)
-            ));
+            shell(&step("add-host", &[&name, &bridge, &number, &address(number)]));
         }
         hosts
     }

@@ -36,5 +36,5 @@ pub use host_cluster::HostCluster;
 pub use hosts::Hosts;
 pub use loop_disk::LoopDisk;
 pub use memory_disk::MemoryDisk;
-pub use process::{Finished, Running, dfs, dfs_with_clock, drop_caches, run, run_in, shell};
+pub use process::{Finished, Running, dfs, dfs_with_clock, drop_caches, run, run_in, shell, step};
 pub use scratch::Scratch;

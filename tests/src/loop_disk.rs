@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cluster::DevCluster;
-use crate::process::{run, shell};
+use crate::process::{run, shell, step};
 
 /// A file system in an image file, mounted where a server keeps its data. It can be filled, or lose
 /// its power.
@@ -97,12 +97,7 @@ pub(crate) fn move_to<D>(cluster: &DevCluster, name: &str, mount: impl FnOnce(&P
     shell(&format!("mv {0} {0}.moved && mkdir {0}", at.display()));
     let disk = mount(&at);
     // `cp` turns reserved space into holes, and a storage node would count that space twice.
-    shell(&format!(
-        "cp -a {0}.moved/. {0}/; rm -rf {0}.moved
-        for segment in $(find {0} -name 'segment-*'); do fallocate -l $(stat -c %s $segment) $segment; done
-        sync -f {0}",
-        at.display()
-    ));
+    shell(&step("move-data", &[&at.display()]));
     disk
 }
 

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use crate::cluster::DevCluster;
 use crate::loop_disk::move_to;
-use crate::process::{run, shell};
+use crate::process::{run, shell, step};
 
 const SIZE_MIB: u32 = 4096;
 
@@ -37,16 +37,9 @@ impl MemoryDisk {
     fn sized(at: &Path, size_mib: u32) -> Self {
         let memory = tempfile::tempdir_in("/dev/shm").expect("a file system in memory");
         let (home, target) = (memory.path().display(), at.display());
-        shell(&format!(
-            "cd {home}; mkdir ext4; truncate -s {size_mib}M image
-            mkfs.ext4 -qF -m 0 -b 4096 -N 16384 -O ^has_journal,^resize_inode image
-            mount -o loop,noinit_itable image ext4"
-        ));
+        shell(&step("memory-disk-ext4", &[&home, &size_mib]));
         let below = File::open(memory.path().join("ext4")).expect("a mounted disk");
-        shell(&format!(
-            "trap 'umount -l {home}/ext4' EXIT; cd {home}/ext4; mkdir -m 755 empty files work
-            mount -t overlay -o volatile,lowerdir=empty,upperdir=files,workdir=work overlay {target}"
-        ));
+        shell(&step("memory-disk-overlay", &[&home, &target]));
         let at = at.to_owned();
         Self { at, below }
     }

@@ -1,6 +1,7 @@
 //! Runs commands with a time limit, and finds the binary under test.
 
 use std::ffi::OsStr;
+use std::fmt::Display;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -164,6 +165,15 @@ pub fn run_in(directory: &Path, line: &str) -> Finished {
         .arg("-c")
         .arg(line)
         .current_dir(directory))
+}
+
+/// The shell line that runs a script of `tests/suites/steps`. Each argument is quoted.
+#[must_use]
+pub fn step(name: &str, arguments: &[&dyn Display]) -> String {
+    let script = format!("{}/suites/steps/{name}.sh", env!("CARGO_MANIFEST_DIR"));
+    let words = std::iter::once(script).chain(arguments.iter().map(ToString::to_string));
+    let quoted: Vec<_> = words.map(|word| format!("'{}'", word.replace('\'', r"'\''"))).collect();
+    quoted.join(" ")
 }
 
 /// Pauses between two looks at a cluster. Each starts a command, so they get rarer in a long wait.

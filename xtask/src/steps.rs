@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::run::{describe, run};
+use crate::run::{describe, root, run};
 
 pub(crate) struct Step {
     pub(crate) name: &'static str,
@@ -23,12 +23,6 @@ pub(crate) enum Lane {
     Idle,
 }
 
-/// Linux divides the time between sessions before it looks at priorities, and every server has a
-/// session of its own. So this needs one too, with the least weight. Ctrl-C does not reach it
-/// there, and it ends with its parent instead.
-const AS_IDLE: &str = r#"{ echo 19 > /proc/self/autogroup; } 2> /dev/null
-exec setpriv --pdeathsig TERM chrt --idle 0 "$@""#;
-
 impl Lane {
     pub(crate) fn run(self, command: &mut Command) -> Result<()> {
         match self {
@@ -36,7 +30,7 @@ impl Lane {
             Self::Beside => run_quietly(&describe(command), command),
             Self::Idle => {
                 let mut idle = Command::new("setsid");
-                idle.args(["--wait", "sh", "-c", AS_IDLE, "sh"]);
+                idle.args(["--wait", "sh"]).arg(root().join("xtask/idle.sh"));
                 idle.arg(command.get_program()).args(command.get_args());
                 idle.current_dir(command.get_current_dir().unwrap_or(".".as_ref()));
                 for (name, value) in command.get_envs() {

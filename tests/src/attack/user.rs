@@ -84,15 +84,13 @@ pub(super) fn write_into_program(target: &Target, stop: &Stop) -> anyhow::Result
         fs::write(&here, "harmless")?;
         fs::set_permissions(&here, Permissions::from_mode(0o666))?;
         let (ready, go) = (here.with_extension("ready"), here.with_extension("go"));
-        let line = format!(
-            "exec 3>>{0}; echo more >&3; : >{1}; while [ ! -e {2} ]; do sleep 0.01; done; echo evil >&3",
-            there.display(),
-            there.with_extension("ready").display(),
-            there.with_extension("go").display(),
-        );
+        // Passed as text, because the user nobody may be unable to read the repository.
+        let script = include_str!("../../suites/steps/append-twice.sh");
         let mut writer = Command::new("setpriv")
             .args(AS_NOBODY)
-            .args(["sh", "-c", &line])
+            .args(["sh", "-c", script, "sh"])
+            .arg(&there)
+            .args(["ready", "go"].map(|extension| there.with_extension(extension)))
             .spawn()?;
         let begun = Instant::now();
         while !ready.exists() {

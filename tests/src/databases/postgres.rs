@@ -12,7 +12,7 @@ use super::judge::Found;
 use super::pipe::{Pipe, Shared, kill_all, reap_all};
 use super::process::Process;
 use super::sqlite::found_in;
-use crate::process::{run, shell};
+use crate::process::run;
 
 /// PostgreSQL refuses to run as root.
 const USER: &str = "postgres";
@@ -133,7 +133,8 @@ impl Engine for Postgres {
         let text = format!("{SETTINGS}unix_socket_directories = '{}'\n", self.place.local.display());
         // Let a program write the file: this process starts others, so it must not have files on
         // the mount open.
-        shell(&format!("cat > {} <<'END'\n{text}END\n", settings.display()));
+        let write = ["-c", r#"printf %s "$1" > "$2""#, "sh", text.as_str()];
+        let _ = run(Command::new("sh").args(write).arg(&settings)).expect_ok("the settings");
         self.start()?;
         self.query(
             "create table t (client int, n bigint, text text, primary key (client, n)); create index on t (text); \

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use dfs_tests::{DevCluster, dfs, run_in};
+use dfs_tests::{DevCluster, dfs, run_in, step};
 
 /// Root runs this; the children run as other users. Prints "ok" at the end.
 const WORK: &str = r#"
@@ -132,18 +132,6 @@ fn access_control_lists_are_obeyed_on_every_mount() {
     assert_eq!(run_in(&local, &line).expect_ok("the work").stdout.trim(), "ok");
 }
 
-/// A team's directory has a default list, which replaces the umask. Prints what `$1` has
-/// afterwards. `$2` is the same directory for the member of the team, whom the other arguments
-/// become.
-const TEAM: &str = r#"
-set -eu
-mkdir "$1"; chown 1501:2000 "$1"; chmod 2770 "$1"
-setfacl -m d:u:1600:r-x,d:g::rwx "$1"
-"${@:3}" sh -ec "cd $2; umask 077; mkdir d e; touch f d/g; mkfifo p; install -m 640 f i; setfacl -m u:1601:rw f
-    setfacl -k e; touch e/plain; cp -a d copy; getfacl -n f"
-cd "$1"; find . -printf '%p %y %m %U %G\n' | sort; find . | sort | xargs getfacl -n
-"#;
-
 #[test]
 fn default_lists_work_on_every_kind_of_mount_as_on_the_local_disk() {
     let mut cluster = DevCluster::up();
@@ -164,10 +152,9 @@ fn default_lists_work_on_every_kind_of_mount_as_on_the_local_disk() {
     let (alice, farm) = (cluster.mount_as(&alice), cluster.mount_as(&farm));
     let _ = dfs(["volume", "create", host.join("volume").to_str().unwrap()]).expect_ok("volume create");
     let _ = run_in(&host, "chmod 755 . volume").expect_ok("chmod");
-    fs::write(local.join("team.sh"), TEAM).unwrap();
     let work = |made_on: &Path, used_on: &Path, name: &str, switch: &str| {
         let (made, used) = (made_on.join(name), used_on.join(name));
-        let line = format!("bash team.sh {} {} {switch}", made.display(), used.display());
+        let line = format!("{} {switch}", step("acls-team", &[&made.display(), &used.display()]));
         run_in(&local, &line).expect_ok(name).stdout
     };
     let switch = "setpriv --reuid 1500 --regid 1500 --groups 2000";

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{Hosts, Scratch, dfs, run, shell};
+use dfs_tests::{Hosts, Scratch, dfs, run, shell, step};
 
 /// Server processes, which are killed when dropped.
 #[derive(Default)]
@@ -88,10 +88,7 @@ fn seven_hosts_set_up_by_hand_work_and_strangers_are_refused() {
     ));
     let copied = client.join("cluster.toml");
     let _ = run(hosts.command(7).args(["mount", "--cluster"]).arg(&copied).arg(&mount)).expect_ok("dfs mount");
-    shell(&format!(
-        "cd {0} && head -c 20000000 /dev/urandom > random && cp random copy && sync && cmp random copy && mkdir d && mv copy d/ && ls -l d",
-        mount.display()
-    ));
+    shell(&step("by-hand-copy", &[&mount.display()]));
 
     // A client with a certificate of another authority.
     let foreign = scratch.path().join("foreign");

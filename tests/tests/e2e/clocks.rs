@@ -7,7 +7,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use dfs_tests::{DevCluster, run_in, shell};
+use dfs_tests::{DevCluster, run_in, shell, step};
 
 /// The test checks times less than a minute after they were set.
 const NEAR_SECONDS: i64 = 60;
@@ -34,10 +34,7 @@ fn assert_made_now(path: &Path) {
 
 /// Runs everything that sets a time implicitly, and checks the times here and at another mount.
 fn use_it(at: &Path, also: &Path, name: &str) {
-    let script = format!(
-        "mkdir {name}; echo one > {name}/file; ln -s x {name}/link; touch {name}/touched; cp {name}/file {name}/copy
-truncate -s 1 {name}/copy; echo two >> {name}/file; mv {name}/touched {name}/moved; chmod 600 {name}/moved; sync {name}/file"
-    );
+    let script = step("clocks-set-times", &[&name]);
     let _ = run_in(at, &script).expect_ok(name);
     for mount in [at, also] {
         let directory = mount.join(name);

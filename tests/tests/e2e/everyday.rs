@@ -7,31 +7,10 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::time::Duration;
 
-use dfs_tests::{DevCluster, run_in, shell, tree};
-
-/// The work that is done twice: once on the mount and once on the local disk.
-const WORK: &str = r#"
-umask 022
-mkdir -p src && for d in $(seq 1 12); do mkdir -p "src/dir $d/deep/er"; for f in $(seq 1 10); do
-  head -c $((f * 997 * d)) /dev/zero | tr '\0' "$(printf \\$(printf %03o $((64 + d))))" > "src/dir $d/deep/file-$f"; done; done
-: > src/empty
-cp -r src copy && tar cf - src | (mkdir untarred && tar xf - -C untarred)
-cp "$SHARED_RANDOM" random && dd if=random of=dd bs=64k status=none conv=fsync
-mv src/empty renamed && mv "copy/dir 1" moved && mv dd "moved/"
-ln random hard && ln -s random soft && ln -s /nonexistent dangling && ln hard moved/hard2
-chmod 640 renamed && chmod 4755 hard && chmod 1777 moved && chown 12:34 renamed && chown -h 56:78 soft
-mkfifo fifo && mknod device c 1 3 && touch -d '2001-02-03 04:05:06.789012345' renamed "moved/deep/er" && touch -d '1965-01-01' copy
-truncate -s 5000 hard && truncate -s 20000000 hard && truncate -s 12345 "copy/dir 2/deep/file-3"
-dd if="$SHARED_RANDOM" of=sparse bs=4096 count=3 seek=4000 conv=notrunc status=none && dd if="$SHARED_RANDOM" of=sparse bs=1 count=777 seek=100001 conv=notrunc status=none
-for i in $(seq 1 200); do echo "line $i" >> appended; done
-dd if="$SHARED_RANDOM" of=patched bs=1M count=8 status=none && for at in 1 4095 4096 4097 65535 1048575 4194303 4194304 5000001; do
-  printf 'patch%s' $at | dd of=patched bs=1 seek=$at conv=notrunc status=none; done
-rm -rf "copy/dir 3" "untarred/src/dir 4" && mkdir gone && rmdir gone
-touch -d '2020-01-01' . src copy moved untarred copy/* untarred/* untarred/src/* moved/* 
-"#;
+use dfs_tests::{DevCluster, run_in, shell, step, tree};
 
 fn work(at: &Path, random: &Path) {
-    let line = format!("export SHARED_RANDOM='{}'\n{WORK}", random.display());
+    let line = step("everyday-work", &[&random.display()]);
     let _ = run_in(at, &line).expect_ok("the everyday work");
 }
 
@@ -84,13 +63,8 @@ fn ordinary_tools_see_what_they_see_on_a_local_disk() {
 
     let tools = cluster.mount.join("tools");
     fs::create_dir(&tools).unwrap();
-    let _ = run_in(&tools, "git init -q repo && cd repo && git config user.email a@b && git config user.name a && cp -r ../../same/src . && git add -A && git commit -qm one && cd .. && git clone -q repo clone && cd clone && git fsck --strict && git status --porcelain && test -z \"$(git status --porcelain)\"")
-        .expect_ok("git clone and fsck");
-    let _ = run_in(
-        &tools,
-        "sqlite3 base.db 'create table t(a integer primary key, b text);' && for i in $(seq 1 30); do sqlite3 base.db \"begin; insert into t(b) values(hex(randomblob(500))); insert into t(b) values('x$i'); commit;\"; done && test \"$(sqlite3 base.db 'select count(*) from t')\" = 60 && test \"$(sqlite3 base.db 'pragma integrity_check')\" = ok",
-    )
-    .expect_ok("sqlite");
+    let _ = run_in(&tools, &step("everyday-git", &[])).expect_ok("git clone and fsck");
+    let _ = run_in(&tools, &step("everyday-sqlite", &[])).expect_ok("sqlite");
 
     let _ = cluster.down().expect_ok("dev down");
     assert!(fs::read_dir(&cluster.mount).unwrap().next().is_none(), "unmounted");
@@ -220,11 +194,7 @@ fn nothing_readable_stands_on_the_servers_disks() {
     fs::create_dir(&directory).unwrap();
     fs::write(directory.join(format!("file-{canary}")), canary.repeat(1000)).unwrap();
     std::os::unix::fs::symlink(format!("target-{canary}"), directory.join("link")).unwrap();
-    let _ = run_in(
-        &directory,
-        &format!("sync . && for i in $(seq 1 50); do echo {canary} > f$i; done; mv f1 {canary}-moved"),
-    )
-    .expect_ok("write");
+    let _ = run_in(&directory, &step("everyday-canary", &[&canary])).expect_ok("write");
     let search = format!("! grep -raql {canary} {}", cluster.data.display());
     shell(&search);
     let _ = cluster.down().expect_ok("dev down");

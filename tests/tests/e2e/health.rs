@@ -86,13 +86,5 @@ fn killed_servers_are_raised_muted_cleared_and_remembered() {
 
 #[test]
 fn health_knows_a_gateway_that_died_with_the_leader_and_a_leader_without_majority() {
-    let text = r#"
-leads() { dfs status -o json | jq -r "$1[] | select(.state == \"$2\").name"; }
-dfs gateway --listen 127.0.0.1:0 > /dev/null 2>&1 & gateway=$!
-soon says GATEWAY dfs status; sleep 5
-old=$(leads .meta.members leader); kill -9 $gateway; stop $old; raised GATEWAY_DOWN
-stop $(leads .keys follower); raised KEYS_UNAVAILABLE
-stop $(leads .meta.members follower); raised NO_LEADER; fails ^failed dfs health
-"#;
-    crate::administration::script(&DevCluster::up(), text);
+    crate::administration::script(&DevCluster::up(), "codes/dead-leader");
 }

@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_tests::tree::{difference, fingerprint};
-use dfs_tests::{DevCluster, shell};
+use dfs_tests::{DevCluster, shell, step};
 
 /// Time for a holder to give up what another mount wants, and to report everything about it. This
 /// takes milliseconds on a quiet machine.
@@ -200,8 +200,8 @@ fn a_refusal_was_reported() -> bool {
     // In a single process, because one that this test starts during the pause could wait for
     // the mount.
     let taken = cluster.data.join("taken");
-    let wait = format!("for i in {{1..200}}; do [ -e {} ] || sleep 0.05; done", taken.display());
-    let pause = thread::spawn(move || shell(&format!("sleep 0.3; kill -STOP {pid}; {wait}; kill -CONT {pid}")));
+    let line = step("holds-pause", &[&pid, &taken.display()]);
+    let pause = thread::spawn(move || shell(&line));
     let end = Arc::new(AtomicBool::new(false));
     let creator = thread::spawn({
         let (one, two, end) = (a.join(one), a.join(two), end.clone());

@@ -1,38 +1,15 @@
 //! `dfs import`. rsync is the judge of whether two trees are the same.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use dfs_tests::process::dfs_binary;
-use dfs_tests::{DevCluster, Finished, run, run_in, shell};
+use dfs_tests::{DevCluster, Finished, run, run_in, shell, step};
 use serde_json::Value;
-
-/// What every release can store.
-const TREE: &str = r"
-umask 022
-mkdir -p many empty deep/er closed
-for n in $(seq 200); do echo $n > many/$n; done
-head -c 9000000 /dev/urandom > large
-: > nothing
-echo odd > $'na\xffme with\nodd bytes'
-echo long > $(printf 'n%.0s' $(seq 255))
-for block in 0 300 5000; do dd if=/dev/urandom of=sparse bs=4096 seek=$block count=1 status=none; done
-truncate -s 30000000 sparse
-ln large deep/hard && ln large deep/er/hard && ln many/1 many/linked
-ln -s ../large deep/soft && ln -s /missing dangling
-mkfifo fifo && mknod device c 1 3
-echo program > setuid && chown 1234:5678 setuid && chmod 4750 setuid
-chown -h 11:12 dangling deep
-setfattr -n user.colour -v blue large && setfattr -n trusted.bytes -v 0x00ff deep && setfattr -n user.top -v 1 .
-echo inside > closed/file && chmod 400 closed/file && chmod 500 closed
-touch -h -d '2001-02-03 04:05:06.789123456' nothing dangling deep
-";
-
-const ACLS: &str = "setfacl -m u:1234:rw,g:5678:r large && setfacl -d -m u:1234:rwx deep . && \
-                    setfattr -n security.capability -v 0x0100000200200000000000000000000000000000 setuid";
 
 fn text(path: &Path) -> &str {
     path.to_str().unwrap()
@@ -90,14 +67,15 @@ fn assert_same(source: &Path, copy: &Path) {
         text(copy)
     );
     assert_eq!(shell(&line), "");
-    let blocks = |tree: &Path| sh(tree, "if [ -e sparse ]; then stat -c %b sparse; fi");
+    let blocks = |tree: &Path| fs::metadata(tree.join("sparse")).ok().map(|file| file.blocks());
     assert_eq!(blocks(source), blocks(copy));
 }
 
 #[test]
 fn a_tree_arrives_whole_and_follows_its_source() {
     let mut cluster = DevCluster::up();
-    let source = source(&cluster, &format!("{TREE}\n{ACLS}"));
+    let source = source(&cluster, &step("import-tree", &[]));
+    sh(&source, &step("import-acls", &[]));
     let (target, seen) = (cluster.mount.join("new/copy"), cluster.mount_again().join("new/copy"));
     let again = |more| import(&cluster, &source, &target, more);
     assert!((9_000_000..9_100_000).contains(&written(again(&[]))));
@@ -105,11 +83,7 @@ fn a_tree_arrives_whole_and_follows_its_source() {
     assert_eq!(written(again(&[])), 0);
 
     // New files must not inherit the default ACL of the directory, which is there by now.
-    sh(
-        &source,
-        "echo new > deep/new && setfacl -b deep/new && echo more >> many/1 && chmod 600 many/2 && \
-                 rm many/3 && mkdir many/3 && cp -a large copy && mv copy deep/hard && ln -f many/4 many/5",
-    );
+    sh(&source, &step("import-changes", &[]));
     // Only a comparison finds this, as after a power cut.
     sh(
         &target,
@@ -138,13 +112,9 @@ fn a_tree_arrives_whole_and_follows_its_source() {
 #[test]
 fn paths_may_be_longer_than_the_kernel_takes() {
     let cluster = DevCluster::up();
-    let down = "for _ in $(seq 30); do d=$(printf 'd%.0s' $(seq 200)); mkdir -p $d; cd $d; done";
-    let source = source(&cluster, &format!("{down}; echo deep > one; ln one two"));
+    let source = source(&cluster, &step("import-deep", &[&"write"]));
     written(import(&cluster, &source, &cluster.mount, &[]));
-    assert_eq!(
-        sh(&cluster.mount, &format!("{down}; cat two; stat -c %h one")),
-        "deep\n2\n"
-    );
+    assert_eq!(sh(&cluster.mount, &step("import-deep", &[&"read"])), "deep\n2\n");
 }
 
 #[test]
@@ -240,10 +210,7 @@ fn bad_input_is_refused_and_nothing_is_lost() {
 #[test]
 fn a_user_imports_into_a_volume_and_continues_when_it_has_room() {
     let mut cluster = DevCluster::up();
-    let source = source(
-        &cluster,
-        "for n in 1 2 3; do head -c 4000000 /dev/urandom > $n; done; chown 1234 1; chmod 4755 1",
-    );
+    let source = source(&cluster, &step("import-setuid", &[]));
     let credentials = cluster.add_user("alice", &["--role", "engineer"]);
     let volume = cluster.mount.join("home/alice");
     let limit = |cluster: &DevCluster, verb, bytes| {
@@ -277,7 +244,7 @@ fn import_a_cluster_of(old: &Path, cluster: &DevCluster) -> PathBuf {
             let _ = run_in(self.0, &self.1);
         }
     }
-    let (local, source) = (cluster.local(), source(cluster, TREE));
+    let (local, source) = (cluster.local(), source(cluster, &step("import-tree", &[])));
     let dfs = format!("XDG_STATE_HOME=$PWD {}", text(old));
     let _stop = Stop(&local, format!("{dfs} dev down --force --data old"));
     sh(
@@ -290,12 +257,7 @@ fn import_a_cluster_of(old: &Path, cluster: &DevCluster) -> PathBuf {
             "{dfs} policy set mnt/deep --profile analytics --conflict app && {dfs} policy set mnt/large --write ALL --conflict keep-both"
         ),
     );
-    let policies = |tree: &Path| {
-        sh(
-            tree,
-            "for name in read_level write_level conflict; do getfattr -n user.dfs.$name . deep deep/er large nothing; done",
-        )
-    };
+    let policies = |tree: &Path| sh(tree, &step("import-policies", &[]));
     let expected = policies(&local.join("mnt"));
     let (directory, target, more) = (
         local.join("old"),

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use dfs_tests::process::{dfs_binary, path_with_dfs};
-use dfs_tests::{DevCluster, Finished, run};
+use dfs_tests::{DevCluster, Finished, run, step};
 use serde_json::Value;
 
 /// Verbs and their arguments, for a healthy cluster that `fill.sh` has filled.
@@ -182,9 +182,9 @@ fn json_has_the_fields_of_every_release() {
     let ok = |line: &str| sh(&cluster, line).expect_ok(line);
     let check = |(verb, arguments): (&str, &str)| {
         // Some verbs show only what happens while they look.
-        let work = "(for _ in 1 2 3 4 5; do echo x > mnt/busy; sync mnt/busy; sleep 0.2; done) &";
+        let busy = format!("{} &", step("interface-busy", &[]));
         let work = match verb {
-            "profile" | "top" => work,
+            "profile" | "top" => busy.as_str(),
             "txn list" => "dfs txn run --lock mnt/project -- sleep 1 & sleep 0.7;",
             _ => "",
         };

@@ -35,11 +35,7 @@ fn programs(cluster: &DevCluster, mounts: &[PathBuf], directory: &str, seed: u64
 fn with_tokens(cluster: &mut DevCluster, seed: u64, seconds: u64) -> Command {
     let holder = cluster.add_user("holder", &[]);
     cluster.add_user("giver", &[]);
-    let lend =
-        "dfs volume create $M/lent --bytes 1G --owner giver; chmod 755 $M/lent; dfs acl set $M/lent user:giver=all
-        dfs quota set $M/lent --user giver --bytes 8M --inodes 1000
-        dfs token issue $M/lent --permissions read,write,delete --for 12h --as giver --to holder > token";
-    script(cluster, lend);
+    script(cluster, "kernel/lend");
     let token = cluster.local().join("token");
     let arguments = ["--token", token.to_str().unwrap()];
     let mounts = ["a", "b", "c"].map(|name| cluster.mount_with(&holder, name, &arguments));
@@ -62,9 +58,7 @@ fn random_programs_pass_while_servers_are_killed() {
     let setting = |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
     let (seconds, seed) = (setting("KERNEL_SECONDS", 3_600), setting("KERNEL_SEED", 1_000));
     let (mut cluster, mounts) = three_mounts();
-    let places = "mkdir $M/plain; dfs volume create $M/volume --bytes 1G; chmod 755 $M/volume
-        for id in 1001 1002 1003; do dfs quota set $M/volume --user $id --bytes 8M --inodes 1000; done";
-    script(&cluster, places);
+    script(&cluster, "kernel/places");
     let parts = [
         ("tokens", with_tokens(&mut cluster, seed + 2_000_000, seconds / 3)),
         (

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use dfs_tests::{DevCluster, run_in};
+use dfs_tests::{DevCluster, run_in, step};
 
 /// Byte ranges of `fcntl` in two processes, one at each mount. Prints "ok" at the end.
 const RANGES: &str = r#"
@@ -238,8 +238,8 @@ fn an_administrator_breaks_a_lock() {
     holder.kill().unwrap();
     let _ = holder.wait().unwrap();
     // Once the mount has noticed that, it goes on in a new session.
-    let again = format!("until flock {} true; do sleep 0.1; done", text(&first));
-    let _ = run_in(&local, &format!("timeout 20 sh -c '{again}'")).expect_ok("the first mount");
+    let again = step("locks-wait", &[&text(&first)]);
+    let _ = run_in(&local, &format!("timeout 20 {again}")).expect_ok("the first mount");
 }
 
 #[test]
@@ -253,16 +253,7 @@ fn locks_hold_over_mounts() {
 
     // flock protects a counter that four processes at two mounts read and write.
     fs::write(first.join("counter"), "0\n").unwrap();
-    let counted = run_in(
-        &local,
-        &format!(
-            "count() {{ for i in $(seq 50); do \
-                 (flock 9 && read n < $1/counter && echo $1 $n && echo $((n + 1)) > $1/counter) 9>>$1/lock ||
-                 echo $1 failed >&2; done; }}
-             count {one} & count {one} & count {two} & count {two} & wait"
-        ),
-    )
-    .expect_ok("a counter under flock");
+    let counted = run_in(&local, &step("locks-count", &[&one, &two])).expect_ok("a counter under flock");
     assert_eq!(counted.stderr, "", "the processes read:\n{}", counted.stdout);
     for mount in [&first, &second] {
         let counter = fs::read_to_string(mount.join("counter")).unwrap();
@@ -291,14 +282,7 @@ fn locks_hold_over_mounts() {
     assert_eq!(ranges.stdout.trim(), "ok");
 
     // SQLite with its rollback journal.
-    let _ = run_in(
-        &local,
-        &format!(
-            "sqlite3 {one}/db 'create table counter(n); insert into counter values(0); create table rows(name)' &&
-             {{ python3 count.py {one}/db 40 & python3 count.py {two}/db 40 & wait; }}"
-        ),
-    )
-    .expect_ok("a database written from two mounts");
+    let _ = run_in(&local, &step("locks-sqlite", &[&one, &two])).expect_ok("a database written from two mounts");
     for mount in [one, two] {
         let question = "select n from counter; select count(*) from rows; pragma integrity_check";
         let found = run_in(&local, &format!("sqlite3 {mount}/db '{question}'")).expect_ok("its counter");

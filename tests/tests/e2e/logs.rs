@@ -5,20 +5,7 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use dfs_tests::{DevCluster, run_in};
-
-/// Ordinary use: files, names that do not exist, locks, and more than one segment of data.
-const USE: &str = r#"
-python3 -c "
-import os
-for i in range(300):
-    with open(f'file-{i}', 'w') as out: print(i, file=out)
-    assert open(f'file-{i}').read() == f'{i}\n'
-    assert not os.path.exists(f'no-file-{i}')"
-sqlite3 data.db 'create table t(x); insert into t values (1), (2); select sum(x) from t'
-head -c 100M /dev/zero > big && sync big && rm -rf file-1* big
-ls -lR . > /dev/null && df . > /dev/null && chmod 600 file-2* && truncate -s 5 file-2*
-"#;
+use dfs_tests::{DevCluster, run_in, step};
 
 /// A machine that pauses every process for half a second is not healthy, so its logs prove nothing.
 /// The test tries this many new clusters until one runs undisturbed.
@@ -67,7 +54,7 @@ fn judge(cluster: &DevCluster, what: &str, is_right: impl Fn(&[String]) -> bool)
 
 fn live_and_lose_a_server() -> Option<()> {
     let cluster = DevCluster::up();
-    let _ = run_in(&cluster.mount, USE).expect_ok("ordinary use");
+    let _ = run_in(&cluster.mount, &step("logs-use", &[])).expect_ok("ordinary use");
     thread::sleep(Duration::from_secs(5));
     judge(
         &cluster,

@@ -14,24 +14,7 @@ use dfs_tests::process::path_with_dfs;
 use dfs_tests::{Scratch, run};
 
 /// `cargo run` is the program under test. The gate cannot run itself or an installation.
-const MACHINE: &str = r#"
-ip link set lo up
-for host in 1 2 3 4 8 9; do ip address add 10.0.0.$host/32 dev lo; done
-for directory in /srv /var/lib; do mount -t tmpfs tmpfs $directory; done
-mkdir /srv/mnt
-mkdir layers && mount -t tmpfs -o size=8g tmpfs layers && mkdir layers/home
-for directory in /etc /usr/sbin; do
-    layer=$PWD/layers/${directory##*/} && mkdir $layer $layer.work
-    mount -t overlay -o lowerdir=$directory,upperdir=$layer,workdir=$layer.work overlay $directory
-done
-rm -rf /etc/dfs /usr/sbin/mount.dfs
-export HOME=$PWD/layers/home && cd
-git config --global user.name Test && git config --global user.email test@localhost
-cargo() { case "$*" in "run --release -- "*) dfs "${@:4}" ;; "xtask verify" | "install "*) ;; *) false ;; esac; }
-expect() { [ "$1" = "$2" ] || { echo "FAILED with exit code $1"; tail -n 20 $(find ~ -name '*.log') /dev/null; keep_logs; exit 1; }; }
-keep_logs() { [ -z "$DFS_TEST_LOGS" ] || find ~ -xdev -name '*.log' -exec cp --backup=numbered -t "$DFS_TEST_LOGS" {} +; }
-set +e -o pipefail
-"#;
+const MACHINE: &str = include_str!("../../suites/steps/manual-machine.sh");
 
 fn commands(page: &str) -> Vec<String> {
     let blocks = page.split("```console\n").skip(1);

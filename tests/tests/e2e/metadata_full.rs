@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, LoopDisk, drop_caches, run_in, shell};
+use dfs_tests::{DevCluster, LoopDisk, drop_caches, run_in, shell, step};
 
 const SERVERS: [&str; 3] = ["meta-1", "meta-2", "meta-3"];
 const WAIT: Duration = Duration::from_secs(30);
@@ -53,11 +53,7 @@ fn fill(cluster: &DevCluster, server: &str) {
 fn all_metadata_disks_are_full_and_are_emptied_again() {
     let (cluster, _disks) = cluster();
     let at = &cluster.mount;
-    let _ = run_in(
-        at,
-        "for i in $(seq 40); do echo $i > file-$i; done; mkdir old; sync -f .",
-    )
-    .expect_ok("files");
+    let _ = run_in(at, &step("metadata-full-files", &[])).expect_ok("files");
     let pids = SERVERS.map(|server| cluster.pid(server));
     let detail = || cluster.admin(&["health", "detail"]).stdout;
 
@@ -83,12 +79,7 @@ fn all_metadata_disks_are_full_and_are_emptied_again() {
     for server in SERVERS {
         fs::remove_file(filler(&cluster, server).with_file_name("of-others-2")).unwrap();
     }
-    let _ = run_in(
-        at,
-        "for i in $(seq 20); do rm file-$i; done; mv file-21 moved; rmdir old; chmod 600 moved
-         echo more >> file-22; sync file-22",
-    )
-    .expect_ok("what takes no room");
+    let _ = run_in(at, &step("metadata-full-changes", &[])).expect_ok("what takes no room");
 
     for server in SERVERS {
         fs::remove_file(filler(&cluster, server)).unwrap();
@@ -124,10 +115,7 @@ fn a_leader_whose_disk_is_full_makes_way() {
     let named = format!("{leader}: its disk is nearly full");
     let detail = || cluster.admin(&["health", "detail"]).stdout;
     wait_for("health to name the disk", || detail().contains(&named), detail);
-    let made = run_in(
-        at,
-        "for i in $(seq 200); do mkdir d-$i && echo $i > d-$i/f; done; sync -f .",
-    );
+    let made = run_in(at, &step("metadata-full-directories", &[]));
     assert!(made.ok(), "two servers have room: {}", made.stderr);
     thread::sleep(A_WHILE);
     assert_ne!(led().as_ref(), Some(&leader));

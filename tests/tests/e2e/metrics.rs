@@ -8,7 +8,7 @@ use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, dfs, run_in};
+use dfs_tests::{DevCluster, dfs, run_in, step};
 use serde_json::Value;
 
 const DOCUMENT: &str = include_str!("../../../docs/reference/metrics.md");
@@ -160,9 +160,8 @@ fn every_process_counts_what_programs_do() {
         assert_eq!(fetch(&addresses[*name], CLASSIC).0.len(), page.0.len());
     }
 
-    let work = "for i in $(seq 20); do head -c 10K /dev/urandom > new-$i; sync new-$i; done; \
-                mkdir made && mv new-1 made && rm new-2 && ls -l made && cat new-3 && ! cat missing";
-    let _ = run_in(&cluster.mount, work).expect_ok("work on the mount");
+    let work = step("metrics-work", &[]);
+    let _ = run_in(&cluster.mount, &work).expect_ok("work on the mount");
     // A page may be a tenth of a second old.
     thread::sleep(Duration::from_millis(200));
     let after = fetch_all();

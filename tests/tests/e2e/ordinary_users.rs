@@ -202,27 +202,6 @@ fn ordinary_users_get_no_more_than_is_theirs() {
     assert_eq!(run_in(&local, &line).expect_ok("the work").stdout.trim(), "ok");
 }
 
-/// As on a desktop, everybody may open /dev/fuse. The namespaces keep that, and every process and
-/// mount, within the test.
-const OWN_CLUSTER: &str = r#"
-chmod 755 . && mount -t tmpfs -o mode=755 tmpfs . && cd "$PWD"
-mknod -m 666 fuse c 10 229 && mount --bind fuse /dev/fuse
-# fusermount3 needs this link, which a system that has never booted lacks.
-if [ ! -e /etc/mtab ]; then
-    mkdir upper work && mount -t overlay -o lowerdir=/etc,upperdir=upper,workdir=work overlay /etc
-    ln -s /proc/self/mounts /etc/mtab
-fi
-install -m 755 "$DFS" dfs && install -d -o 65534 -g 65534 home && cd home
-setpriv --reuid 65534 --regid 65534 --clear-groups env -i ${TOKIO_WORKER_THREADS:+TOKIO_WORKER_THREADS=$TOKIO_WORKER_THREADS} HOME="$PWD" PATH="$PATH" bash -ec '
-    mkdir mnt
-    for round in first second; do
-        ../dfs dev up mnt > /dev/null
-        mkdir mnt/$round && echo $round >> mnt/file
-        [ $round = first ] || { cat mnt/file; stat -c %u:%g mnt mnt/file; }
-        ../dfs dev down
-    done'
-"#;
-
 #[test]
 fn an_ordinary_user_can_write_to_a_development_cluster_of_their_own() {
     let scratch = dfs_tests::Scratch::default();
@@ -234,8 +213,7 @@ fn an_ordinary_user_can_write_to_a_development_cluster_of_their_own() {
         "--mount-proc",
         "--kill-child",
         "bash",
-        "-ec",
-        OWN_CLUSTER,
+        concat!(env!("CARGO_MANIFEST_DIR"), "/suites/steps/own-cluster.sh"),
     ]);
     let done = dfs_tests::run(shell.env("DFS", dfs_tests::process::dfs_binary()).current_dir(&scratch));
     assert_eq!(

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use dfs_tests::{DevCluster, run_in, shell};
+use dfs_tests::{DevCluster, run_in, shell, step};
 
 /// A mounted overlay, which is unmounted even if the test fails.
 struct Overlay(PathBuf);
@@ -40,18 +40,12 @@ fn an_upper_directory_of_overlayfs() {
     for directory in [&lower, &merged] {
         fs::create_dir_all(directory).unwrap();
     }
-    let _ = run_in(
-        &lower,
-        "mkdir a b c && for f in a/one a/two b/three c/four; do echo $f > $f; done; ln -s one a/link",
-    )
-    .expect_ok("lower");
+    let _ = run_in(&lower, &step("overlay-lower", &[])).expect_ok("lower");
     let _ = run_in(&cluster.mount, "mkdir upper work").expect_ok("upper");
     {
         let _overlay = Overlay::mount(&lower, &cluster.mount, &merged);
-        let script = "rm a/one && mv a/two b/two && echo more >> b/three && chmod 600 b/three && mkdir d && mv d e
-rm -r c && mkdir c && echo new > c/new && cp -a a/link e/ && mv b/two b/three e/ && ln e/two e/also
-python3 -c 'import os; os.setxattr(\"e/two\", \"user.a\", b\"value\")'";
-        let _ = run_in(&merged, script).expect_ok("a session");
+        let script = step("overlay-session", &[]);
+        let _ = run_in(&merged, &script).expect_ok("a session");
     }
     let upper = cluster.mount.join("upper");
     for whiteout in ["a/one", "a/two", "b/three"] {

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, dfs, drop_caches, run, run_in, shell};
+use dfs_tests::{DevCluster, dfs, drop_caches, run, run_in, shell, step};
 use serde_json::Value;
 
 /// From the flip to a healthy cluster.
@@ -556,9 +556,7 @@ fn a_node_whose_syncs_fail_is_rebuilt() {
         .stderr(Stdio::null())
         .spawn()
         .expect("strace is installed");
-    shell(&format!(
-        "while grep -qs '^TracerPid:.0$' /proc/{pid}/task/*/status; do sleep 0.05; done"
-    ));
+    shell(&step("wait-until-traced", &[&pid]));
     thread::sleep(Duration::from_millis(300));
     let start = Instant::now();
     let kept = cluster.mount.join("kept");

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, run_in, shell};
+use dfs_tests::{DevCluster, run_in, shell, step};
 use serde_json::Value;
 
 fn sessions(cluster: &DevCluster) -> Vec<Value> {
@@ -96,14 +96,7 @@ except OSError:
     );
     fs::write(local.join("holder.py"), holder).unwrap();
     let pid = cluster.pid("mount");
-    let script = format!(
-        "python3 holder.py & holder=$!
-while [ ! -e ready ]; do sleep 0.05; done
-kill -STOP {pid}
-touch stopped
-while [ ! -e go ]; do sleep 0.05; done
-code=0; wait $holder || code=$?; echo $code > code"
-    );
+    let script = step("sessions-stop-mount", &[&pid]);
     let started = local.clone();
     let holding = thread::spawn(move || run_in(&started, &script));
     while !local.join("stopped").exists() {

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, dfs, shell};
+use dfs_tests::{DevCluster, dfs, shell, step};
 
 fn text(path: &Path) -> &str {
     path.to_str().unwrap()
@@ -59,10 +59,7 @@ fn a_token_lets_somebody_use_one_directory_for_a_while() {
     );
     let guest = cluster.mount_with(&bobs, "guest", &["--token", text(&token)]);
     assert_eq!(fs::read_to_string(guest.join("plan")).unwrap(), "for bob");
-    shell(&format!(
-        "set -e; cd {}; test $(ls | wc -l) = 1; mkdir d; seq 9999 > d/a; cp d/a d/b; cmp d/a d/b; mv d/b d/c; cp d/c b; ls -la",
-        guest.display()
-    ));
+    shell(&step("tokens-work", &[&guest.display()]));
     assert_eq!(
         fs::metadata(alice.join("projects/open/b")).unwrap().uid(),
         fs::metadata(open.join("plan")).unwrap().uid()

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use dfs_tests::tree::{difference, fingerprint};
-use dfs_tests::{DevCluster, dfs, shell};
+use dfs_tests::{DevCluster, dfs, shell, step};
 
 fn set_trash(directory: &Path, time: &str) {
     let _ = dfs(["policy", "set", directory.to_str().unwrap(), "--trash", time]).expect_ok("policy set");
@@ -25,12 +25,7 @@ fn a_removed_tree_comes_back_with_its_data() {
     fs::create_dir(&home).unwrap();
     set_trash(&home, "1h");
     let project = home.join("project");
-    shell(&format!(
-        "mkdir -p {p}/src/deep && cd {p} && seq 100000 > large && echo small > src/a && ln -s a src/link && \
-         mkfifo src/fifo && chmod 750 src && head -c 3M /dev/urandom > src/deep/random && \
-         for i in $(seq 50); do echo $i > src/deep/$i; done",
-        p = project.display()
-    ));
+    shell(&step("trash-project", &[&project.display()]));
     // Removals and restorations change the times of directories.
     let forget_times = || shell(&format!("find {} -type d -exec touch -d @0 {{}} +", project.display()));
     forget_times();

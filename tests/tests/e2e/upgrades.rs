@@ -13,7 +13,7 @@ fn a_mount_is_replaced_under_its_programs() {
 fn the_pages_of_a_mount_stay_current_while_it_is_replaced() {
     let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/suites/upgrade/pages.py");
     let text = format!("mkdir two; dfs mount two; python3 -B {driver} $M $L/two");
-    crate::administration::script(&DevCluster::up(), &text);
+    crate::administration::shell_line(&DevCluster::up(), &text);
 }
 
 #[test]

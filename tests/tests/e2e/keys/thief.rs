@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use dfs_common::wire::namespace::Attributes;
 use dfs_crypto::{Credentials, Kek, Keks, KeyBinding, Keyring, RootKey};
-use dfs_tests::shell;
+use dfs_tests::{shell, step};
 
 /// Nonce, key and tag. In files, its length comes before it.
 const SEALED_BYTES: usize = 60;
@@ -73,9 +73,5 @@ fn open_all<K, T>(keys: &[K], sealed: &BTreeSet<Vec<u8>>, open: impl Fn(&K, &[u8
 /// meanwhile, and is then repeated.
 pub(super) fn back_up(cluster: &Path, to: &Path) {
     let (from, to) = (cluster.display(), to.display());
-    shell(&format!(
-        "mkdir -p {to}/nodes && cp -a {from}/root.key {from}/admin {to} && \
-         cd {from} && for _ in $(seq 20); do tar cf {to}.tar --exclude '*ballast*' nodes/keys-? && break; done && \
-         tar xf {to}.tar -C {to}"
-    ));
+    shell(&step("keys-back-up", &[&from, &to]));
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use dfs_crypto::MasterKey;
-use dfs_tests::{DevCluster, Running, dfs, run_in, shell};
+use dfs_tests::{DevCluster, Running, dfs, run_in, shell, step};
 
 use super::{SERVERS, health_says, read_anew, rotate, servers, serves, status_when, text};
 
@@ -71,12 +71,8 @@ impl Hsms {
             .filter_map(|line| line.trim().strip_prefix("ID:"))
             .collect();
         let [id] = ids[..] else { panic!("{objects}") };
-        let (id, wrapped) = (id.trim().replace(':', ""), &file["wrapped"][1]);
-        let unwrap = format!(
-            "set -e; echo {wrapped} | base64 -d > wrapped; tail -c 32 wrapped > sealed; \
-             {tool} --decrypt --mechanism AES-CBC --id {id} --input-file sealed --output-file master \
-             --iv $(od -An -tx1 -j1 -N16 wrapped | tr -d ' ')"
-        );
+        let (id, wrapped) = (id.trim().replace(':', ""), file["wrapped"][1].as_str().unwrap());
+        let unwrap = format!("{} {tool}", step("keys-unwrap", &[&wrapped, &id]));
         self.run(name, &unwrap);
         let key = MasterKey::from_slice(&fs::read(self.0.join("master")).unwrap()).unwrap();
         let id = key.id(file["master"]["id"]["generation"].as_u64().unwrap());
@@ -181,9 +177,7 @@ fn standby_for(active: std::net::SocketAddr) -> std::net::SocketAddr {
 #[test]
 fn openbao_is_not_reached_in_plain_text_over_a_network() {
     let home = tempfile::tempdir().unwrap();
-    let line = "dfs init c --meta 1=127.0.0.1:9 --keys 1=127.0.0.1:8; cd c/nodes/keys-1
-    printf '[node.wrapper]\\nkind = \"openbao\"\\nurl = \"http://192.0.2.1/v1/t\"\\ntoken_file = \"t\"' >> node.toml
-    timeout 20 dfs keys --config node.toml --listen 127.0.0.1:0";
+    let line = step("keys-plain-text", &[]);
     let refused = run_in(
         home.path(),
         &format!("PATH={}; {line}", dfs_tests::process::path_with_dfs(home.path())),
@@ -208,9 +202,7 @@ fn openbao_wraps_the_master_key() {
     server.arg(format!("-dev-listen-address={address}"));
     let server = Running::start(&mut server);
     let bao = format!("BAO_ADDR=http://{address} BAO_TOKEN=root {}", bao.trim());
-    shell(&format!(
-        "for i in $(seq 100); do {bao} secrets enable transit && exit; sleep 0.2; done; false"
-    ));
+    shell(&format!("{} {bao}", step("keys-enable-transit", &[])));
     fs::write(cluster.mount.join("file"), "content").unwrap();
     let restart_all = || {
         cluster.kill_together(&SERVERS, || {});
@@ -245,9 +237,12 @@ fn openbao_wraps_the_master_key() {
     );
 
     let each_key = |command: &str| {
-        shell(&format!(
-            "for key in $({bao} list transit/keys | grep dfs-); do {bao} {command}; done"
-        ))
+        for key in shell(&format!("{bao} list transit/keys"))
+            .lines()
+            .filter(|key| key.contains("dfs-"))
+        {
+            shell(&format!("{bao} {}", command.replace("$key", key.trim())));
+        }
     };
     each_key("write -f transit/keys/$key/rotate");
     std::thread::sleep(std::time::Duration::from_mins(5));

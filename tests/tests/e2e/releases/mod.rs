@@ -13,6 +13,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use dfs_tests::step;
 use serde_json::Value;
 use site::Site;
 
@@ -55,11 +56,7 @@ fn opens_whole(cluster: &str) {
         every_leader_has_everything(&site, &expected);
     }
     // The mount that was killed with the cluster would delay a snapshot until its session expires.
-    site.sh(
-        r#"for dead in $(dfs session list -o json | jq '.[] | select(.mount | endswith(env.PWD + "/mnt") | not).session'); do
-            dfs session evict $dead || true
-        done"#,
-    );
+    site.sh(&step("releases-evict", &[]));
     // Releases before aee6836f have no such list.
     for script in fs::read_to_string(site.path("kept/features"))
         .unwrap_or_default()
@@ -94,10 +91,7 @@ fn every_leader_has_everything(site: &Site, expected: &Value) {
             }
             // A server that has missed a change cannot be elected.
             let behind = if present == one { other } else { one };
-            site.sh(&format!(
-                "dfs dev kill {behind} && touch mnt && sync mnt && dfs dev kill {present} && dfs dev start {behind} && \
-                 dfs volume list && dfs dev start {present}"
-            ));
+            site.sh(&step("releases-elect", &[&behind, &present]));
             site.wait_healthy();
         }
         assert_eq!(leader(), wanted);
@@ -115,9 +109,10 @@ fn everything_works(site: &Site) {
     site.sh("dfs trash restore mnt/project/removed");
     assert_eq!(site.sh("cat mnt/project/removed"), "removed\n");
 
-    site.sh(
-        "mkdir alice bob site && for user in alice bob; do dfs mount --cluster kept/$user/cluster.toml $user; done",
-    );
+    site.sh("mkdir alice bob site");
+    for user in ["alice", "bob"] {
+        site.sh(&format!("dfs mount --cluster kept/{user}/cluster.toml {user}"));
+    }
     assert_eq!(
         site.sh("echo new > alice/project/new && cat alice/project/plan mnt/project/new"),
         "plan\nnew\n"
@@ -136,7 +131,7 @@ fn everything_works(site: &Site) {
     let is_open = "(dfs health || true) | grep -c UPGRADE_OPEN";
     site.sh(&format!("{is_open} && dfs upgrade finalize --force && ! {is_open}"));
     // What this program has written to the old directories opens too.
-    site.sh("for at in alice bob site; do dfs umount $at; done && dfs dev down");
+    site.sh(&step("releases-stop", &[]));
     site.up("");
     assert_eq!(site.sh("cat mnt/project/new mnt/project/plan"), "new\nplan\n");
 }

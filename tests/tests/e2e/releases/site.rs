@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use dfs_tests::process::FAKETIME_LIBRARY;
-use dfs_tests::{Finished, Hosts, Scratch, run, shell};
+use dfs_tests::{Finished, Hosts, Scratch, run, shell, step};
 
 /// 2026-03-01, when every cluster is written. Its certificates have expired by any real date on
 /// which it is opened, so a test that depends on that date fails at once.
@@ -75,7 +75,7 @@ impl Site {
 
     #[track_caller]
     pub(super) fn wait_healthy(&self) {
-        self.sh("for _ in $(seq 300); do dfs health > /dev/null && exit; sleep 0.2; done; dfs health detail");
+        self.sh(&step("releases-wait-healthy", &[]));
     }
 }
 
@@ -84,7 +84,9 @@ impl Drop for Site {
         if std::thread::panicking() {
             println!("{}", self.attempt("tail -n 15 data/log/*.log").stdout);
         }
-        let _ = self.attempt("for at in alice bob site; do dfs umount --force $at || true; done");
+        for at in ["alice", "bob", "site"] {
+            let _ = self.attempt(&format!("dfs umount --force {at}"));
+        }
         let _ = self.attempt("dfs dev down --force --data data || umount -l mnt");
     }
 }

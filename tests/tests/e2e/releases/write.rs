@@ -5,6 +5,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use dfs_tests::step;
+
 use super::RELEASES;
 use super::describe::describe;
 use super::site::Site;
@@ -39,17 +41,12 @@ fn write(program: &Path, arguments: &str, to: &Path) {
     site.up("");
     keep_state(&site, "meta-2");
     site.sh(&format!("{RELEASES}/fill.sh"));
-    site.sh(&format!(
-        "for script in {RELEASES}/features/*.sh; do $script fill; basename $script >> kept/features; done"
-    ));
+    site.sh(&step("releases-fill-features", &[&RELEASES]));
     // A clean stop leaves checkpoints of the stores, and what follows is only in their logs.
     site.sh("dfs dev down");
     site.up("");
     keep_state(&site, "meta-3");
-    site.sh(
-        "cd mnt/files && seq 500 > late && mv late deep/late && rm fifo && mkfifo pipe && chmod 600 text && \
-             echo more >> text && dfs user add dave --to ../../unused/dave --role builder && dfs sync .",
-    );
+    site.sh(&step("releases-late-changes", &[]));
     let description = describe(&site);
 
     let mut appended = File::options()
@@ -66,9 +63,10 @@ fn write(program: &Path, arguments: &str, to: &Path) {
     site.sh("dfs dev down --force");
 
     site.sh("ls data/nodes/meta-1/data/*/snapshots/*");
-    site.sh(
-        "for name in meta-2 meta-3; do rm -r data/nodes/$name/data/state && mv $name data/nodes/$name/data/state; done",
-    );
+    for name in ["meta-2", "meta-3"] {
+        let state = format!("data/nodes/{name}/data/state");
+        site.sh(&format!("rm -r {state} && mv {name} {state}"));
+    }
     // Servers make their ballast again, and the rest names this machine.
     site.sh("rm -r data/nodes/*/data/ballast data/log data/run data/dev.toml data/metrics.json");
     site.sh("find data -type f -size +64k -exec fallocate --dig-holes {} ';'");
@@ -81,9 +79,6 @@ fn write(program: &Path, arguments: &str, to: &Path) {
 }
 
 fn keep_state(site: &Site, name: &str) {
-    site.sh(&format!(
-        "pid=$(cat data/nodes/{name}/data/LOCK) && kill -STOP $pid && sleep 0.1 && \
-         cp -a data/nodes/{name}/data/state {name} && kill -CONT $pid"
-    ));
+    site.sh(&step("releases-keep-state", &[&name]));
     site.wait_healthy();
 }

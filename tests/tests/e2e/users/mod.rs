@@ -14,7 +14,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use dfs_tests::{DevCluster, dfs, shell};
+use dfs_tests::{DevCluster, dfs, shell, step};
 
 fn mode(path: &Path, mode: u32) {
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
@@ -69,14 +69,7 @@ fn users_work_with_ordinary_tools_where_they_may() {
     let bob = cluster.add_user("bob", &["--role", "analyst"]);
     let (alice, bob) = (cluster.mount_as(&alice), cluster.mount_as(&bob));
 
-    shell(&format!(
-        "set -e; cd {}; mkdir work; cd work; seq 200000 > a; cp a b; mv b c; cmp a c; mkdir d; \
-         for i in $(seq 100); do echo $i > d/$i; done; tar cf t d; rm -r d; tar xf t; test $(ls d | wc -l) = 100; \
-         git init -q r; cd r; cp ../a .; git add a; git -c user.name=a -c user.email=a@a commit -qm a; git fsck; cd ..; \
-         sqlite3 db 'create table t(x); insert into t values (7); select x from t' | grep 7; \
-         dd if=/dev/zero of=big bs=1M count=20 conv=fsync status=none; truncate -s 5 big; test -w a; chmod 400 a; ! test -w a",
-        alice.join("open").display()
-    ));
+    shell(&step("users-work", &[&alice.join("open").display()]));
     let made = fs::metadata(open.join("work/a")).unwrap();
     assert!(made.uid() >= 100_000 && made.len() > 1_000_000, "{made:?}");
     assert_eq!(fs::read_to_string(bob.join("open/work/d/7")).unwrap(), "7\n");

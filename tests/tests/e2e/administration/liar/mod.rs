@@ -32,7 +32,7 @@ use tokio::time::Instant;
 
 use self::lies::Lie;
 use self::relay::Relay;
-use super::{long_script, script};
+use super::{long_script, script, shell_line};
 
 const DEADLINE: Duration = Duration::from_secs(10);
 const ATTEMPT: Duration = Duration::from_millis(300);
@@ -44,67 +44,7 @@ enum Place {
     Backup,
 }
 
-const MOVE_ASIDE: &str = r#"
-seq 300000 > $M/kept; sync $M/kept; stop meta-1
-sed -i "s/^listen = .*/listen = \"127.0.0.1:$(port)\"/" $D/nodes/meta-1/node.toml
-"#;
-
-/// `primary is` or `primary isnt` makes the primary change until that holds for the liar.
-const PRIMARY: &str = r"
-leader() { dfs status -o json | jq -r .meta.leader; }
-isnt() { [ $1 != $2 ]; }
-primary() {
-    soon dfs health
-    until P=$(leader); $1 $P meta-1 2> /dev/null; do P=$(pid $P); kill -STOP $P; touch $M/turn; sync $M/turn; kill -CONT $P; soon dfs health; done
-}
-";
-
-/// Each step sees the one before it, which another mount has made.
-const WORK: &str = r#"
-mkdir two user; dfs mount two
-dfs user add alice --uid 2001 --to alice > /dev/null; mkdir $M/v; chown 2001 $M/v; dfs mount --cluster alice/cluster.toml user
-for n in {1..20}; do
-    echo $n > $M/n; is "$(cat two/n)" $n; mv two/n two/m; [ ! -e $M/n ]
-    echo $n > two/v/f$n; is "$(cat user/v/f$n)" $n
-    echo $n >> user/v/log; echo $n >> two/v/log
-done
-is "$(cat user/v/log)" "$(seq 20 | sed p)"; [ $(($(stat -c %Y $M/m) - $(date +%s))) -le 5 ]
-"#;
-
-const CAPABILITIES: &str = r#"
-mkdir -p user; dfs mount --cluster alice/cluster.toml user
-for n in {1..10}; do echo $n > $M/v/g$n; sync $M/v/g$n; is "$(cat user/v/g$n)" $n; done
-"#;
-
-const DEPOSED: &str = r"
-deposed() { isnt $(leader) meta-1; }
-PATIENCE=5 soon deposed; mkdir $M/late; [ $(($(anew stat -c %Y .) - $(date +%s))) -le 5 ]
-";
-
 const ROTATION: &str = "dfs keys rotate / --wait > /dev/null";
-
-const CATCH_UP: &str = r"
-for n in 4 3 2 1; do sed -i 's/^\[node\]/&\nsnapshot_every = 100/' $D/nodes/meta-$n/node.toml; stop meta-$n; start meta-$n; soon dfs health; done
-for n in {1..120}; do echo $n > $M/f; sync $M/f; done
-stop meta-4; rm -rf $D/nodes/meta-4/data; start meta-4; soon grep -q 'replaced by a snapshot' $D/log/meta-4.log; soon dfs health
-";
-
-const NOTHING_LOST: &str = r#"
-cmp <(seq 300000) $M/kept; cmp <(seq 300000) <(anew cat kept); is "$(anew cat v/log | wc -l)" 40
-dfs session list -o json | jq -e 'any(.session == 1)' > /dev/null
-"#;
-
-const SPEED: &str = r#"
-python3 - $(mktemp -dp $M) <<'END'
-import os, sys, time
-os.chdir(sys.argv[1]); took, began = [], time.monotonic()
-for n in range(1500):
-    start = time.monotonic()
-    file = os.open(str(n), os.O_CREAT | os.O_WRONLY); os.write(file, b"x" * 4096); os.fsync(file); os.close(file)
-    took.append(time.monotonic() - start)
-print(f"{len(took) / (time.monotonic() - began):.0f} files a second, p99 {sorted(took)[len(took) * 99 // 100] * 1000:.1f} ms")
-END
-"#;
 
 struct Stage {
     relay: Arc<Relay>,
@@ -117,7 +57,7 @@ struct Stage {
 
 impl Stage {
     fn new(mut cluster: DevCluster) -> Self {
-        script(&cluster, MOVE_ASIDE);
+        script(&cluster, "liar/move-aside");
         let read = |path| toml::from_str::<ClusterConfig>(&fs::read_to_string(path).unwrap()).unwrap();
         let own = cluster.data.join("nodes/meta-1");
         let config = read(cluster.config());
@@ -156,7 +96,7 @@ impl Stage {
             Place::Primary => "is",
             Place::Backup => "isnt",
         };
-        script(&self.cluster, &format!("{PRIMARY}primary {test}"));
+        script(&self.cluster, &format!("liar/primary {test}"));
         *self.relay.lies.blocking_lock() = lies.to_vec();
     }
 
@@ -306,31 +246,31 @@ impl Stage {
 
     fn play(&self, lies: &[Lie], place: Place) {
         self.tell(lies, place);
-        script(&self.cluster, WORK);
+        script(&self.cluster, "liar/work");
         self.check_history();
         for lie in lies {
             match lie {
                 Lie::Purge => self.runtime.block_on(self.purge()),
                 Lie::Command => self.runtime.block_on(self.evict()),
                 Lie::Observation => self.runtime.block_on(self.suggest(0, 1)),
-                Lie::Keys => script(&self.cluster, ROTATION),
-                Lie::Snapshot => long_script(&self.cluster, CATCH_UP),
+                Lie::Keys => shell_line(&self.cluster, ROTATION),
+                Lie::Snapshot => long_script(&self.cluster, "liar/catch-up"),
                 Lie::Answer | Lie::Heartbeat | Lie::Recall | Lie::Time | Lie::Capability => {}
             }
         }
         if lies.contains(&Lie::Capability) {
             // The other lies keep the real server from making one.
             *self.relay.lies.blocking_lock() = vec![Lie::Capability];
-            script(&self.cluster, CAPABILITIES);
+            script(&self.cluster, "liar/capabilities");
             self.runtime.block_on(self.present_alone());
         }
         // This comes last, since it may get the liar banned.
         if let Some(&lie) = lies.iter().find(|lie| matches!(lie, Lie::Command | Lie::Time)) {
             self.tell(&[lie], place);
             self.runtime.block_on(self.propose(lie));
-            script(&self.cluster, &format!("{PRIMARY}{DEPOSED}"));
+            script(&self.cluster, "liar/deposed");
         }
-        script(&self.cluster, NOTHING_LOST);
+        script(&self.cluster, "liar/nothing-lost");
         let told = self.relay.told.blocking_lock();
         assert!(
             lies.iter().all(|lie| told.contains_key(lie)),
@@ -357,7 +297,7 @@ fn a_server_that_lies_to_everybody_changes_nothing() {
         chunk,
     });
     stage.runtime.block_on(stage.ask_as_host(&report));
-    script(
+    shell_line(
         &stage.cluster,
         "raised NODE_OUTVOTED; says 'storage-2.*byzantine' dfs risk --live",
     );
@@ -391,7 +331,7 @@ fn speed_beside_a_liar() {
     let (honest, stage) = (DevCluster::up_with(&["--byzantine"]), stage());
     stage.tell(QUICK, Place::Primary);
     for _ in 0..3 {
-        long_script(&honest, &format!("echo -n 'honest: '{SPEED}"));
-        long_script(&stage.cluster, &format!("echo -n 'one lies: '{SPEED}"));
+        long_script(&honest, "liar/speed honest");
+        long_script(&stage.cluster, "liar/speed one lies");
     }
 }

@@ -71,26 +71,11 @@ async fn punch_tails(cluster: &DevCluster) {
     }
 }
 
-/// Only reads at ONE reach a tail.
-const REPAIR: &str = r#"
-wrong() { for file in $M/f*; do dfs verify $file > /dev/null 2>&1 || echo $file; done; }
-fewer() { wrong > after; [ $(wc -l < after) -lt $(wc -l < before) ]; }
-wrong > before; [ -s before ]
-sed -i '1i confirm_reads = true' $DFS_CLUSTER; mkdir two; dfs mount two -o read=ONE
-for file in two/f*; do cmp $file <(seq 10000); done
-raised NODE_OUTVOTED; soon says 'other blocks than the rest' dfs scrub errors; soon fewer
-file=$(comm -23 before after | head -1); echo more >> $file; sync $file; soon dfs verify $file
-is "$(anew tail -2 $(basename $file) | xargs)" '10000 more'
-"#;
-
 #[test]
 #[ignore = "long: cargo xtask long byzantine"]
 fn an_outvoted_node_is_named_and_repairs_its_copy() {
     let cluster = DevCluster::up();
-    script(
-        &cluster,
-        "for n in {1..24}; do seq 10000 > $M/f$n; sync $M/f$n; done; sleep 2",
-    );
+    script(&cluster, "liar/fill");
     tokio::runtime::Runtime::new().unwrap().block_on(punch_tails(&cluster));
-    long_script(&cluster, REPAIR);
+    long_script(&cluster, "liar/repair");
 }

@@ -1,0 +1,9 @@
+#!/usr/bin/env bash
+# Kubernetes accepts the chart and its pods form a cluster.
+# shellcheck source-path=SCRIPTDIR/..
+. "$SCRIPTS/lib/prelude.sh"
+
+micromamba create -qy -p "$L/programs" -c conda-forge etcd kubernetes-{helm,client,server} python pyyaml
+PATH=$L/programs/bin:$PATH
+"$SCRIPTS/../kubernetes/chart.sh"
+python3 "$SCRIPTS/../kubernetes/pods.py"

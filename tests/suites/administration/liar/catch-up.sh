@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# An emptied server catches up from a snapshot.
+# shellcheck source-path=SCRIPTDIR/..
+. "$SCRIPTS/lib/prelude.sh"
+
+for n in 4 3 2 1; do sed -i 's/^\[node\]/&\nsnapshot_every = 100/' "$D/nodes/meta-$n/node.toml"; stop meta-$n; start meta-$n; soon dfs health; done
+for n in {1..120}; do echo "$n" > "$M/f"; sync "$M/f"; done
+stop meta-4; rm -rf "$D/nodes/meta-4/data"; start meta-4; soon grep -q 'replaced by a snapshot' "$D/log/meta-4.log"; soon dfs health
